@@ -6,7 +6,7 @@ mod exchange;
 mod schedule;
 mod tree;
 
-pub(crate) use answer::Answers;
+pub(crate) use answer::ExchangeServer;
 pub(crate) use exchange::Exchanges;
 pub use exchange::{LEAVES_PER_STEP, NODES_PER_STEP};
 

@@ -48,7 +48,7 @@ const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
 const RECORD_BYTES: u64 = 4_096;
 
-/// Returns how much a record with `bytes` of values counts beyond the one that every record counts.
+/// Returns the number of additional records that a record with `bytes` of values counts for.
 pub(crate) fn surcharge(bytes: u64) -> u32 {
     u32::try_from(bytes / RECORD_BYTES).unwrap_or(u32::MAX)
 }
@@ -63,7 +63,7 @@ struct Control {
     interval: Duration,
     latencies: Latencies,
     summary: LatencySummary,
-    /// Records per second.
+    /// The present limit, in records per second.
     rate: u32,
     bucket: TokenBucket,
     next_decision: Instant,
@@ -89,7 +89,7 @@ pub(crate) enum ThrottleChange {
 pub struct BackgroundStatus {
     /// The number of records per second that the node may process in the background.
     pub rate: u32,
-    /// The 99th percentile of the latencies at the last decision. Zero if there were no accesses.
+    /// The 99th percentile of the latencies at the last decision. It is zero if there were no accesses.
     pub p99: Duration,
     /// The number of accesses in that percentile.
     pub accesses: u64,

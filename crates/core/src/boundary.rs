@@ -87,7 +87,7 @@ pub struct ClientRequest {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
-    /// The time limit. `None`: [`Config::request_timeout`](crate::Config).
+    /// The time limit. `None`: [`Config::request_timeout`](crate::Config) applies.
     pub timeout: Option<Duration>,
 }
 
@@ -119,7 +119,8 @@ pub enum AdminOp {
     Clear,
     /// Return what a commit would do.
     Plan,
-    /// Commit the staged changes, unless the plan is another one than the operator was shown. `None`: commit them anyway.
+    /// Commit the staged changes, unless the plan differs from the one that the operator was shown. `None`: commit them
+    /// anyway.
     Commit { shown: Option<Plan> },
     /// Set properties of a bucket. Properties that are not listed stay as they are.
     SetProps { bucket: Bucket, props: Props },
@@ -151,7 +152,7 @@ pub struct ReadOptions {
     pub r: Quorum,
     /// The number of homes among them. `None`: use the bucket's value. A count of 0: no home is required.
     pub pr: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: use the bucket's value. This is the same as another R.
+    /// The number of distinct nodes among them. `None`: use the bucket's value. This acts as a second R.
     pub node_confirms: Option<u8>,
     /// True if a "not found" from a home counts towards R. `None`: use the bucket's value.
     pub notfound_ok: Option<bool>,
@@ -186,9 +187,9 @@ pub struct WriteOptions {
     /// The number of homes among them. `None`: use the bucket's value. A count of 0: no home is required.
     pub pw: Option<Quorum>,
     /// The number of replicas that must store the write durably. `None`: use the bucket's value. A count of 0: there is
-    /// no such condition. Every acknowledgement here means a durable copy, so this is the same as another W.
+    /// no such condition. Every acknowledgement here means a durable copy, so this acts as a second W.
     pub dw: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: use the bucket's value. This is the same as another W, too.
+    /// The number of distinct nodes among them. `None`: use the bucket's value. This also acts as a second W.
     pub node_confirms: Option<u8>,
     /// True if fallbacks may store the write for homes. If not, the put needs W homes, and only the coordinator stores
     /// hints.
@@ -266,9 +267,9 @@ pub struct ClientReply {
 /// The response to a successful request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Answer {
-    /// For a get, the merged state of the key. If it has no versions, or only tombstones, the key was not found, but
-    /// its context is still valid. For a put, the state that the write left on its coordinator. If the bucket returns
-    /// only one value to clients, this contains only that value.
+    /// The merged state of the key after a get, or the state that a put left on its coordinator. If the state of a get
+    /// has no versions, or only tombstones, the key was not found, but its context is still valid. If the bucket
+    /// returns only one value to clients, this contains only that value.
     pub siblings: Siblings,
     /// The context of the client after this response, if `siblings` does not contain all versions. It includes the
     /// versions that the client does not see, so that the client's next write replaces them, too.

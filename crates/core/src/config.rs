@@ -19,7 +19,7 @@ use crate::version::Policy;
 /// limit, the node refuses it with an `Overloaded` error that names the limit.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The id of this node.
+    /// The id of this node. It must stay the same over restarts, even after the loss of the disk.
     pub node: NodeId,
     /// The name and address under which other nodes reach this node.
     pub contact: Contact,
@@ -280,7 +280,7 @@ pub struct Boot {
     pub continuous_since: u64,
     /// The hints in the store at this start, as counted by the store.
     pub owed: Vec<(NodeId, HintTotal)>,
-    /// The cluster state that was saved last. `None` on a new disk.
+    /// The cluster state that was saved last. `None`: the disk is new.
     pub cluster: Option<Arc<Cluster>>,
     /// The seed of all random numbers in this boot.
     pub seed: [u8; 32],

@@ -11,7 +11,7 @@ mod remote_puts;
 mod request_memory;
 
 pub(crate) use conditional::ConditionalPut;
-pub(crate) use forward::Forwards;
+pub(crate) use forward::ForwardedPuts;
 pub(crate) use get::{CheckedPut, GetCaller, Gets};
 pub(crate) use listings::{Listings, LocalScan, ScanServer};
 pub(crate) use put::{PutRequest, Puts, answer_caller};

@@ -145,9 +145,9 @@ pub struct Listing {
     pub query: Query,
     /// The listing starts after this entry.
     pub after: Option<Entry>,
-    /// The maximum number of entries. `None`: no limit.
+    /// The maximum number of entries. `None`: there is no limit.
     pub limit: Option<u32>,
-    /// The time limit for the whole listing. `None`: [`TIMEOUT`].
+    /// The time limit for the whole listing. `None`: [`TIMEOUT`] applies.
     pub timeout: Option<Duration>,
 }
 

@@ -39,8 +39,8 @@ pub(crate) struct Env {
     pub cluster_digest: ClusterDigest,
     /// The partitions that this node is a home of, but has not recovered yet after its disk was lost.
     pub recovering: BTreeSet<Partition>,
-    /// True if this node may store writes without a hint for keys of which it is no home. It may have been a home before, or
-    /// hints took too much space.
+    /// True if this node may store writes without a hint for keys of which it is not a home. This happens if it was a
+    /// home before, or if hints took too much space.
     pub may_lack_hints: bool,
     /// True if the status of a member has changed, and the state machines have not reacted yet.
     pub members_changed: bool,
@@ -50,7 +50,7 @@ pub(crate) struct Env {
     pub needs_recovery: bool,
     /// True if the store is an old copy. The node then ignores all inputs.
     pub is_outdated: bool,
-    /// The number of commits in the store. `None` until the driver reports it.
+    /// The number of commits in the store. `None`: the driver has not reported it yet.
     commits: Option<Commits>,
     /// The store marks that other nodes have reported.
     pub marks: StoreMarks,

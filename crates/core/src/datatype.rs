@@ -34,7 +34,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use self::dots::Causal;
+use self::dots::DotStore;
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 pub use crate::former_names::Held;
 use crate::id::RequestId;

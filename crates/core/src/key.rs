@@ -7,11 +7,11 @@ use core::fmt;
 
 use crate::ring::Token;
 
-/// Bucket type, bucket and key, with the [`Token`] that they hash to. Cheap to clone. Keys are ordered by token first,
-/// so that each partition is one range of an ordered store.
+/// A bucket type, bucket and key, with the [`Token`] that they hash to. A key is cheap to clone. Keys are ordered by
+/// token first, so that each partition is one range of an ordered store.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Key {
-    /// Stored outside `parts`, because most comparisons need only the token. They do not have to follow the pointer.
+    /// The token is stored outside `parts`, so that most comparisons do not have to follow the pointer.
     token: Token,
     parts: Arc<Parts>,
 }

@@ -59,8 +59,8 @@ pub enum ReplicaMessage {
     /// after a restart if its store has lost data. A node that does not know how much its store holds sends a
     /// `WriteReply` instead.
     Held { op: OpId, mark: StoreMark },
-    /// The same as `Read`, but if the values take at least `digest_reply_bytes_min` bytes, their digest is enough.
-    /// Earlier releases read this as a `Read`.
+    /// Asks for the versions of a key, as `Read` does. If the values take at least `digest_reply_bytes_min` bytes,
+    /// their digest is enough. Earlier releases read this message as a `Read`.
     ReadDigest { op: OpId, key: Key, digest_reply_bytes_min: u64 },
     /// Contains only the digest of the versions that the sender holds. There is at least one. Only the sender of a
     /// `ReadDigest` gets this.
@@ -157,8 +157,9 @@ pub enum MembershipMessage {
     Digest { digest: ClusterDigest, ready: bool },
     /// The sender's cluster state.
     State { cluster: Arc<Cluster>, ready: bool },
-    /// The same as `Digest`. `whole` is true if the sender also holds all the data that it should. `mine` is the mark
-    /// of its store, and `yours` is the highest mark that it remembers of the receiver's store.
+    /// Contains the same fields as `Digest`, and three more. `whole` is true if the sender also holds all the data that
+    /// it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers of the receiver's
+    /// store.
     Greeting { digest: ClusterDigest, ready: bool, whole: bool, mine: StoreMark, yours: Option<StoreMark> },
     /// A peer has rejected the connection of this node, because the peer accepts another boot of this node
     /// ([`PeerAdmission`](crate::membership::PeerAdmission)). The node's own driver creates this message on behalf of

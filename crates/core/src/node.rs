@@ -10,7 +10,7 @@ use crate::anti_entropy::Exchanges;
 use crate::background::BackgroundStatus;
 use crate::boundary::{ClientRequest, Input, Outbox};
 use crate::config::{Boot, Config};
-use crate::coordinator::{Forwards, Gets, Listings, Puts};
+use crate::coordinator::{ForwardedPuts, Gets, Listings, Puts};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
@@ -40,7 +40,7 @@ pub struct Node {
 struct Machines {
     gets: Gets,
     puts: Puts,
-    forwards: Forwards,
+    forwards: ForwardedPuts,
     hints: HintDelivery,
     exchanges: Exchanges,
     handoff: Handoff,
@@ -75,7 +75,7 @@ impl Node {
         let machines = Machines {
             gets: Gets::default(),
             puts: Puts::default(),
-            forwards: Forwards::default(),
+            forwards: ForwardedPuts::default(),
             hints: HintDelivery::default(),
             exchanges: Exchanges::default(),
             handoff: Handoff::default(),
@@ -119,14 +119,14 @@ impl Node {
         if self.env.is_outdated { None } else { self.env.deadlines.next() }
     }
 
-    /// Returns the status of the node.
+    /// Returns a read-only view of the node's state, which borrows the node and copies nothing.
     pub fn status(&self) -> Status<'_> {
         Status { node: self }
     }
 }
 
 impl<'a> Status<'a> {
-    /// Returns the id of this node.
+    /// Returns the id that [`Config::node`] gave this node.
     pub fn node(&self) -> NodeId {
         self.node.env.config.node
     }
@@ -136,7 +136,7 @@ impl<'a> Status<'a> {
         &self.node.env.cluster
     }
 
-    /// Returns the digest of the cluster's state.
+    /// Returns a hash of the cluster's state. Nodes with the same digest know the same members, ring and properties.
     pub fn cluster_digest(&self) -> ClusterDigest {
         self.node.env.cluster_digest
     }

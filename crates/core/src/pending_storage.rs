@@ -68,12 +68,12 @@ pub(crate) enum Waiter {
     Coverage(LocalScan),
 }
 
-/// Tickets rise, and the store completes requests mostly in that order. Both queues therefore remove entries near the
-/// front.
+/// The storage requests in flight. Tickets rise, and the store completes requests mostly in that order. Both queues
+/// therefore remove entries near the front.
 #[derive(Debug, Default)]
 pub(crate) struct PendingStorage {
     last_ticket: u64,
-    /// Ordered by ticket.
+    /// The requests that the store has not completed, ordered by ticket.
     waiting: VecDeque<(Ticket, Waiter, Option<WaitingUpdate>)>,
     /// The size of the values in all waiting updates, in bytes. They stay in memory until the store has applied the
     /// updates.
@@ -111,7 +111,8 @@ impl PendingStorage {
         ticket
     }
 
-    /// Returns `None` if this node did not send such a request, or if it is already complete.
+    /// Ends a request, and returns its waiter. Returns `None` if this node did not send such a request, or if it is
+    /// already complete.
     pub fn complete(&mut self, ticket: Ticket) -> Option<Waiter> {
         self.take(ticket).map(|(waiter, _)| waiter)
     }

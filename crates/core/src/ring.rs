@@ -33,7 +33,8 @@ pub const PREFERENCE_LIST_MAX: usize = 32;
 /// contains fewer homes per partition. The other homes are then those of the partitions that follow.
 pub const HOMES_MAX: usize = 1 << 19;
 
-/// The homes of all partitions in one [`RingEpoch`]. During a ring change, also the next homes. Cheap to clone.
+/// The homes of all partitions in one [`RingEpoch`]. During a ring change, it also contains the next homes. A ring is
+/// cheap to clone.
 #[derive(Clone)]
 pub struct Ring(Arc<Table>);
 
@@ -96,12 +97,10 @@ impl Ring {
         &self.0.members
     }
 
-    /// Returns the number of partitions.
     pub fn partitions(&self) -> u32 {
         u32::try_from(self.0.now.owners().len()).unwrap_or(u32::MAX)
     }
 
-    /// Returns the partition of `token`.
     pub fn partition(&self, token: Token) -> Partition {
         token.partition(self.partitions())
     }

@@ -34,7 +34,7 @@ pub struct Ticket(pub u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StorageRequest {
-    /// The ticket. The completion contains the same one.
+    /// The completion contains the same ticket.
     pub ticket: Ticket,
     pub op: StorageOp,
 }

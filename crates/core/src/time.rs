@@ -38,8 +38,8 @@ pub struct WallTime(pub u64);
 /// The time of both clocks of the driver when it passes an input to the core.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Now {
-    /// Used for every timeout.
+    /// The time for all timeouts.
     pub monotonic: Instant,
-    /// Used for the times of writes.
+    /// The time that writes get.
     pub wall: WallTime,
 }

@@ -14,11 +14,11 @@ use crate::ring::Partition;
 use crate::storage::{StorageError, StorageOp};
 use crate::version::Digest;
 
-/// Each question contains everything that the answer needs, so this has no state.
+/// Answers the leader of an exchange. It needs no state, because each question contains everything for its answer.
 #[derive(Debug)]
-pub(crate) struct Answers;
+pub(crate) struct ExchangeServer;
 
-impl Answers {
+impl ExchangeServer {
     pub fn on_compare(
         cx: &mut Cx,
         from: NodeId,
@@ -95,7 +95,7 @@ impl Answers {
     }
 }
 
-/// Returns the keys that only one side has, and those for which the sides have different versions. Pure.
+/// Returns the keys that only one side has, and those for which the sides have different versions.
 fn differing_keys(theirs: Vec<(Key, Digest)>, ours: Vec<(Key, Digest)>) -> Vec<Key> {
     let mut only_theirs: BTreeMap<Key, Digest> = theirs.into_iter().collect();
     let mut keys = Vec::new();

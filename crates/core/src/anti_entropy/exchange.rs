@@ -48,8 +48,8 @@ pub const LEAVES_PER_STEP: usize = 256;
 pub const NODES_PER_STEP: usize = 256;
 /// The maximum number of keys that are repaired at the same time.
 const REPAIRS_PER_STEP: usize = 64;
-/// The size in bytes that the values of these keys should have together. More of them could fill the queue of messages to
-/// a peer, so that those of clients are dropped.
+/// The target for the total size of the values in one repair step, in bytes. Larger steps could fill the queue of
+/// messages to a peer, which would then drop the messages of client requests.
 const REPAIR_BYTES: u64 = 4 << 20;
 /// The number of keys that the lists of both nodes should contain together. The first list of an exchange shows how many
 /// leaves that takes. A store refuses to list more than 65,536 keys at once, and then the exchange could never end.
@@ -300,7 +300,7 @@ impl Exchanges {
         self.continue_if_repaired(cx);
     }
 
-    /// The store has merged a state from the peer durably, or has failed to do so.
+    /// Records that the store has durably merged a state from the peer, or has failed to do so.
     pub fn on_merged(&mut self, cx: &mut Cx, op: OpId, result: Result<(), StorageError>) {
         let Some(exchange) = self.exchange(op) else { return };
         exchange.repairs.merges_in_flight -= 1;

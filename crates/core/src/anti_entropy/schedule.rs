@@ -1,5 +1,5 @@
 //! Decides which exchange is next: first the partitions that this node must fetch, then the pairs of homes that it
-//! leads. Also decides when this node has fetched a lost partition, and may vote on its keys again.
+//! leads. This module also decides when this node has fetched a lost partition, and may vote on its keys again.
 
 use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
@@ -38,7 +38,7 @@ pub(super) struct Schedule {
     fetches: VecDeque<Fetch>,
     /// The partitions of which this node is a new home, and which it has not fetched completely.
     receiving: BTreeSet<Partition>,
-    /// The partitions that it has fetched completely as a new home, and that were not reported to membership yet.
+    /// The partitions that this node has fetched completely as a new home, and has not reported to membership yet.
     received: Vec<Partition>,
 }
 

@@ -197,7 +197,6 @@ mod tests {
     }
 
     quickcheck! {
-        /// The history of the data does not matter.
         fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
             let mut content: BTreeMap<u8, u64> = BTreeMap::new();
             let mut tree = MerkleTree::default();

@@ -9,7 +9,7 @@ const ACCESSES_MIN: u64 = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Limits {
-    /// The loop keeps the 99th percentile of foreground latencies below this.
+    /// The loop keeps the 99th percentile of foreground latencies below this target.
     pub target: Duration,
     /// The lowest rate, in records per second. It must be positive.
     pub floor: u32,

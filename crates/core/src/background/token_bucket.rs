@@ -36,7 +36,7 @@ impl TokenBucket {
 
     /// Takes the tokens for `least` to `most` records, but for no more than one batch unless `least` requires it. If
     /// there are too few tokens, the work may start when there will be enough. Work of more than one batch needs only
-    /// the tokens of a full batch to start. Later work has to wait for the others.
+    /// the tokens of a full batch to start. Later work has to wait until the remaining tokens are earned.
     pub fn take(&mut self, now: Instant, rate: u32, least: u32, most: u32) -> Admission {
         let records = most.min(batch(rate)).max(least).max(1);
         let needed = tokens(records.min(batch(rate)));

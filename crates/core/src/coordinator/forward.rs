@@ -24,12 +24,12 @@ use crate::message::{ForwardMessage, Message};
 use crate::time::Instant;
 
 #[derive(Debug, Default)]
-pub(crate) struct Forwards {
-    running: BTreeMap<OpId, Forward>,
+pub(crate) struct ForwardedPuts {
+    running: BTreeMap<OpId, ForwardedPut>,
 }
 
 #[derive(Debug)]
-struct Forward {
+struct ForwardedPut {
     caller: Caller,
     put: PutRequest,
     /// The coordinators to ask next, in reverse order.
@@ -43,7 +43,7 @@ struct Forward {
 /// A put that this node must coordinate itself, because it is the next candidate.
 pub(crate) type ReturnedPut = Option<(Caller, PutRequest)>;
 
-impl Forwards {
+impl ForwardedPuts {
     pub fn running(&self) -> usize {
         self.running.len()
     }
@@ -95,7 +95,7 @@ impl Forwards {
         cx.arm(timer_at, Timer::Forward(op));
         self.running.insert(
             op,
-            Forward { caller, put, candidates, coordinator, sent_at, is_accepted: false, timer_at },
+            ForwardedPut { caller, put, candidates, coordinator, sent_at, is_accepted: false, timer_at },
         );
         self.try_next(cx, op)
     }
@@ -171,7 +171,7 @@ impl Forwards {
             return None;
         };
         if next == cx.me() {
-            let Forward { caller, mut put, .. } = self.end(cx, op)?;
+            let ForwardedPut { caller, mut put, .. } = self.end(cx, op)?;
             if put.may_be_done {
                 // Another coordinator may have executed this write already, and clients may have read it. Keep the time
                 // of the write.
@@ -184,14 +184,14 @@ impl Forwards {
         None
     }
 
-    fn end(&mut self, cx: &mut Cx, op: OpId) -> Option<Forward> {
+    fn end(&mut self, cx: &mut Cx, op: OpId) -> Option<ForwardedPut> {
         let forward = self.running.remove(&op)?;
         cx.disarm(forward.timer_at, Timer::Forward(op));
         Some(forward)
     }
 }
 
-impl Forward {
+impl ForwardedPut {
     fn ask(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
         self.coordinator = to;
         self.sent_at = cx.time();

@@ -60,7 +60,7 @@ struct Get {
     key: Key,
     /// The ring version that determined the homes.
     ring: RingVersion,
-    /// The sender of the get. `None` after the response.
+    /// The sender of the get. `None`: the response was sent.
     caller: Option<GetCaller>,
     tally: Tally,
     not_found: NotFoundRules,
@@ -141,13 +141,13 @@ impl ReplicaRead {
 #[derive(Clone, Debug)]
 pub(crate) enum GetCaller {
     Client(CallId),
-    /// A conditional put, which continues if the result meets its condition. Or a change of a data type, which is applied
-    /// again to the result.
+    /// A conditional put, which continues if the result meets its condition, or a change of a data type, which is
+    /// applied again to the result.
     Condition(Box<ConditionalPut>),
 }
 
-/// A put whose get has finished, with the result of that get. `None`: the get has not finished yet, or a client has sent
-/// it.
+/// A put whose get has finished, with the result of that get. `None`: the get has not finished yet, or it is the get of
+/// a client.
 pub(crate) type CheckedPut = Option<(Box<ConditionalPut>, Result<Answer, ClientError>)>;
 
 impl Gets {
@@ -408,7 +408,7 @@ impl Get {
     }
 
     /// Returns whether the get must wait for more replies, although the quorum is met: other nodes may hold what the
-    /// quorum misses. This may also send reads to more nodes.
+    /// quorum misses. This function may also send reads to more nodes.
     fn needs_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let homes = usize::from(self.tally.needs().n);
         let reads_all_homes = self.merged.is_empty() && homes < usize::from(cx.env.config.n);
@@ -540,7 +540,8 @@ impl Get {
         !held.is_same_set(&self.merged) || is_mistaken
     }
 
-    /// Part of a planted bug: a coordinator does not repair other homes unless its own copy is up to date.
+    /// Returns whether a planted bug prevents the repair of other homes, because the coordinator's own copy is
+    /// outdated.
     fn must_not_repair(&self, cx: &Cx) -> bool {
         let is_up_to_date = |read: &ReplicaRead| {
             read.node == cx.me() && matches!(&read.reply, Some(Ok(held)) if held.is_same_set(&self.merged))

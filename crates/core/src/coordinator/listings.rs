@@ -58,7 +58,7 @@ pub(crate) struct Listings {
 struct ActiveListing {
     query: Query,
     homes: HomeCounts,
-    /// The number of entries that the caller still wants. `None`: all.
+    /// The number of entries that the caller still wants. `None`: the caller wants all entries.
     entries_left: Option<u32>,
     streams: Vec<Stream>,
     /// The homes that have failed, for each partition. The value is true if the home may answer later.
@@ -76,8 +76,8 @@ struct ActiveListing {
 struct HomeCounts {
     /// The smallest number with which a key may have been written. Only this many first homes have all keys.
     least: u8,
-    /// The present number. For a list of buckets, that of their type. The other homes may lack keys, so they only
-    /// replace first homes that are not available.
+    /// The present number of homes, which for a list of buckets is that of their type. The other homes may lack keys,
+    /// so they only replace first homes that are not available.
     now: u8,
 }
 

@@ -294,7 +294,7 @@ impl Puts {
                 put.count_copy(me, from);
                 put.slots.record_stored(from);
             }
-            // The node has ignored the write because of its old fence. Send it again behind the present fence.
+            // The node has ignored the write because its fence was too low. Send it again with the present fence.
             Err(ReplicaError::Fenced(_)) => {
                 if let Some(hint_home) = put.slots.pending_write(from) {
                     put.send(cx, op, from, hint_home);
@@ -316,7 +316,8 @@ impl Puts {
         if let Some(put) = self.running.get_mut(&op) {
             put.slots.record_local_hint(home);
             put.count_hinted_copy(cx.me());
-            // Further hints are no votes, because this node has only one copy. The planted bug counts each of them.
+            // Further hints do not count as votes, because this node has only one copy. The planted bug counts each of
+            // them.
             if cx.has(Flaw::WCountsPartitions) {
                 put.tally.add_vote_again(cx.me());
             }
@@ -419,7 +420,7 @@ impl Puts {
         }
     }
 
-    /// Part of a planted bug: returns a context that covers all running puts of the same key as put `op`.
+    /// Returns a context that covers all running puts of the same key as put `op`. Only a planted bug uses this.
     fn latest_context(&self, op: OpId) -> Option<Context> {
         let key = &self.running.get(&op)?.request.key;
         let of_key = self.running.values().filter(|put| put.request.key == *key);
@@ -487,7 +488,8 @@ impl Put {
         self.callers.drain(..).map(|caller| (caller, self.request.clone())).collect()
     }
 
-    /// The number of callers is limited, so that a client that repeats its request does not fill the memory.
+    /// Adds a caller, or refuses it beyond [`CALLERS_MAX`], so that a client that repeats its request cannot fill the
+    /// memory.
     fn add_caller(&mut self, cx: &mut Cx, caller: Caller, expires_at: Instant) {
         if self.callers.is_empty() {
             self.request.expires_at = expires_at;
@@ -526,7 +528,7 @@ impl Put {
         cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
     }
 
-    /// Part of a planted bug: asks `node` to execute the client's write again.
+    /// Asks `node` to execute the client's write again. Only a planted bug does this.
     fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
         let Some((siblings, _)) = &self.new_state else { return };
         let PutRequest { key, write, expires_at, .. } = &self.request;
@@ -610,8 +612,8 @@ fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
     }
 }
 
-/// Returns the time after which a disk that has not applied a write counts as one that hangs. A slow disk must not count as
-/// one: several nodes would then coordinate each put, and make all disks slower still.
+/// Returns the time after which a disk that has not applied a write counts as hung. A disk that is only slow must not
+/// count as hung: several nodes would then coordinate each put, and make all disks slower still.
 fn time_for_applying(cx: &Cx) -> Duration {
     4 * cx.env.config.forward_timeout
 }

@@ -130,7 +130,6 @@ pub enum HomeSet {
     First,
     /// The other homes, while ownership moves.
     Second,
-    /// Both sets.
     Both,
 }
 
@@ -177,7 +176,7 @@ impl Tally {
         }
     }
 
-    /// Part of a planted bug: counts `node` once more.
+    /// Counts `node` once more. Only a planted bug does this.
     pub fn add_vote_again(&mut self, node: NodeId) {
         self.first.by.push(node);
     }

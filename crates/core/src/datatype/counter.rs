@@ -16,16 +16,16 @@
 //! while another actor still has to subtract one of them. A request is counted twice only if two coordinators have counted
 //! it, and one of them has then made that many further changes to the same counter before it learned of the other.
 //!
-//! A node that restarts can continue as a new actor, and never changes the count of the old one again. But it may forget
-//! requests of that count without a new dot, because they are only a memory. If two copies of the same count differ, a
-//! merge forgets what one of them has forgotten.
+//! A node that restarts can continue as a new actor, and never changes the count of the old one again. But it may
+//! forget requests of that count without a new dot, because they only serve to detect retries. If two copies of the
+//! same count differ, a merge forgets what one of them has forgotten.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::dots::Causal;
+use super::dots::DotStore;
 use crate::id::RequestId;
 use crate::version::{Actor, Dot, VersionVector};
 
@@ -102,8 +102,8 @@ impl Counter {
         self.forget_requests_of_earlier_actors(actor);
     }
 
-    /// Limits the requests that all actors of the node of `actor` remember together. The other ones do not count any more,
-    /// because the node counts as `actor` now.
+    /// Limits the requests that all actors of the node of `actor` remember together. The node's other actors make no
+    /// further changes, because the node counts as `actor` now.
     fn forget_requests_of_earlier_actors(&mut self, actor: Actor) {
         let is_earlier = |other: &Actor| other.node == actor.node && *other != actor;
         let own = self.0.get(&actor).map_or(0, |count| count.recent.len());
@@ -198,7 +198,7 @@ impl Count {
     }
 }
 
-impl Causal for Counter {
+impl DotStore for Counter {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let mut merged = BTreeMap::new();
         let mut keep = |counts: &Self, others: &Self, seen: &VersionVector| {

@@ -14,7 +14,7 @@ pub struct Deferred(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Removal {
-    /// The fields that lead from the outermost map to the target. Empty for a set that is not in a map.
+    /// The fields that lead from the outermost map to the target. The path is empty for a set that is not in a map.
     pub path: Vec<Field>,
     pub removed: Removed,
 }
@@ -69,7 +69,8 @@ impl Deferred {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// The removes no longer wait for dots in `clock`, or for those of `foreign` versions.
+    /// Stops waiting for the dots in `clock` and for those of `foreign` versions. Deletes the removes that are then
+    /// complete.
     pub(super) fn remove_arrived(&mut self, clock: &VersionVector, foreign: &[Dot]) {
         for (dots, removals) in core::mem::take(&mut self.0) {
             let missing = missing(&dots, clock, foreign);

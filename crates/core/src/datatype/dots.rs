@@ -7,7 +7,7 @@ use crate::version::{Dot, VersionVector};
 /// A part of a value that exists as long as at least one of its dots exists. Almeida, Shoker and Baquero (section 7)
 /// call this a *dot store*. Two copies are merged together with the clocks of their values. If the clock of one copy
 /// contains a dot that this copy does not have, the dot was removed there.
-pub(super) trait Causal {
+pub(super) trait DotStore {
     /// Merges two copies. `clock` belongs to the value that contains this copy, and `other_clock` to the value that
     /// contains `other`.
     #[must_use]
@@ -48,7 +48,7 @@ impl FromIterator<Dot> for DotSet {
     }
 }
 
-impl Causal for DotSet {
+impl DotStore for DotSet {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let stays = |dot: &Dot, others: &Self, seen: &VersionVector| {
             others.0.binary_search(dot).is_ok() || !seen.contains(*dot)
@@ -67,8 +67,8 @@ impl Causal for DotSet {
     }
 }
 
-/// The parts of a set or map. A part without dots is removed.
-impl<K: Clone + Ord, V: Causal + Clone> Causal for BTreeMap<K, V> {
+/// Merges the parts of a set or map key by key. A part without dots is removed.
+impl<K: Clone + Ord, V: DotStore + Clone> DotStore for BTreeMap<K, V> {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let without = |part: &V, seen: &VersionVector| {
             let mut part = part.clone();
@@ -98,7 +98,7 @@ impl<K: Clone + Ord, V: Causal + Clone> Causal for BTreeMap<K, V> {
 
 macro_rules! wraps_causal {
     ($($wrapper:ty),*) => {
-        $(impl Causal for $wrapper {
+        $(impl DotStore for $wrapper {
             fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
                 Self(self.0.merge(clock, &other.0, other_clock))
             }

@@ -183,7 +183,6 @@ quickcheck! {
         agreed.deferred().is_empty()
     }
 
-    /// After a change, the key has only one version.
     fn a_change_replaces_all_siblings(kind: u8, steps: Vec<Step>) -> bool {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let mut world = run(kind, &steps);
@@ -193,7 +192,7 @@ quickcheck! {
         !is_accepted || (world.records[0].siblings.versions().len() == 1 && after.clock().covers(before.clock()))
     }
 
-    /// This holds for any number of retries at any store.
+    /// A request counts once after any number of retries at any store.
     fn a_request_counts_once(steps: Vec<Step>) -> bool {
         let mut world = World::default();
         let mut counted = BTreeMap::new();
@@ -298,7 +297,7 @@ quickcheck! {
         world.converge(kind).deferred().is_empty()
     }
 
-    /// All other elements stay.
+    /// The write or delete removes only those elements. All others stay.
     fn a_plain_write_or_a_delete_removes_the_elements_that_its_client_knew(steps: Vec<Step>) -> TestResult {
         let mut world = World { past_entries_max: 100, ..World::default() };
         let mut adds: Vec<(Bytes, Dot)> = Vec::new();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::counter::Counter;
 use super::deferred::Removed;
-use super::dots::{Causal, DotSet};
+use super::dots::{DotSet, DotStore};
 use super::op::Refusal;
 use super::register::{Flag, Register};
 use super::set::Set;
@@ -142,7 +142,7 @@ impl Map {
     }
 }
 
-impl Causal for Entry {
+impl DotStore for Entry {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         Self {
             presence: self.presence.merge(clock, &other.presence, other_clock),
@@ -160,7 +160,7 @@ impl Causal for Entry {
     }
 }
 
-impl Causal for FieldValue {
+impl DotStore for FieldValue {
     /// Merges two values. They always have the same kind, because it is part of the field's name.
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         match (self, other) {

@@ -2,7 +2,7 @@ use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::dots::{Causal, DotSet};
+use super::dots::{DotSet, DotStore};
 use crate::version::{Dot, VersionVector};
 
 /// A value that is always assigned as a whole. Concurrent assignments are all kept until the next assignment replaces
@@ -22,7 +22,7 @@ impl Register {
     }
 }
 
-impl Causal for Register {
+impl DotStore for Register {
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         let mut merged = BTreeMap::new();
         let mut keep = |values: &Self, others: &Self, seen: &VersionVector| {

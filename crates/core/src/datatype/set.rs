@@ -2,7 +2,7 @@ use alloc::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::dots::{Causal, DotSet};
+use super::dots::{DotSet, DotStore};
 use super::op::Refusal;
 use crate::version::{Dot, VersionVector};
 

@@ -1,4 +1,4 @@
-//! Tests with single values.
+//! Tests operations and merges of data types with fixed examples.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};

@@ -29,7 +29,8 @@ impl Cluster {
         Self { members: self.members.iter().map(forget).collect(), ..self.clone() }
     }
 
-    /// Forgets the address of `node`. Until it publishes a new one, the driver uses that in its configuration.
+    /// Forgets the address of `node`. Until the node publishes a new one, the driver uses the address in its
+    /// configuration.
     pub fn forget_address(&mut self, node: NodeId) {
         if self.members.contains_key(&node) {
             self.members.update(node, |member| {

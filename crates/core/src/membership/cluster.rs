@@ -38,7 +38,7 @@ pub struct Cluster {
     /// N, the number of homes of a key. It must be the same on all members.
     pub n: u8,
     /// The fingerprint of the ring with which the cluster was founded. Clusters that were founded separately cannot be
-    /// merged. `None` on a new node that has not heard from the cluster yet.
+    /// merged. `None`: this is a new node that has not heard from the cluster yet.
     pub founding: Option<u64>,
     pub props: BTreeMap<Bucket, Register<Props>>,
     pub types: BTreeMap<Vec<u8>, BucketType>,
@@ -256,9 +256,9 @@ impl Cluster {
         }
     }
 
-    /// Checks whether the homes are other nodes than the members that can own partitions. A commit during an ownership
-    /// change only changes the list of members. If operators commit two changes at the same time, the ring of one of them
-    /// is lost.
+    /// Checks whether the set of homes differs from the members that can own partitions. This has two causes. A commit
+    /// during an ownership change only changes the list of members. If operators commit two changes at the same time,
+    /// the ring of one of them is lost.
     ///
     /// Members that have gone are replaced in any case. Leaving members stay homes as long as too few others remain.
     fn has_pending_change(&self) -> bool {

@@ -493,7 +493,8 @@ impl Gossip {
         });
     }
 
-    /// Lets this node take part if it has heard from enough peers. `ready`: the last one that answered takes part.
+    /// Lets this node take part if it has heard from enough peers. `ready` is true if the peer that answered last takes
+    /// part.
     fn take_part_if_ready(&mut self, cx: &mut Cx, ready: bool) {
         if self.startup_state() != StartupState::Waiting
             || self.startup.rejecting_peer(cx.env, cx.time()).is_some()
@@ -577,8 +578,8 @@ impl Gossip {
         self.gossip_soon(cx);
     }
 
-    /// Reports a version of the ring once it is on the disk and no request uses an older one. Also reports that this
-    /// node has left, once it has nothing left to hand over.
+    /// Reports a version of the ring once it is on the disk and no request uses an older one. Reports that this node
+    /// has left, once it has nothing left to hand over.
     fn report_progress(&mut self, cx: &mut Cx, work: WorkInProgress) {
         let (me, version) = (cx.me(), cx.env.cluster.ring.version());
         let Some(member) = cx.env.cluster.members.get(&me) else { return };
@@ -626,7 +627,8 @@ impl Gossip {
         peers
     }
 
-    /// In a large cluster, a few random peers are enough to reach one that knows the current state.
+    /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows the current
+    /// state.
     fn send_digest_to_many(&self, cx: &mut Cx) {
         let all = Self::all_peers(cx);
         let some = if all.len() > PEERS_ASKED_MAX { self.random_peers(cx, PEERS_ASKED_MAX) } else { all };
@@ -641,7 +643,8 @@ impl Gossip {
         self.startup_state() == StartupState::Ready
     }
 
-    /// Also sends what this node remembers of the store of `node`, once it knows how much its own store holds.
+    /// Sends `node` the digest of the cluster's state. Once this node knows how much its own store holds, it also sends
+    /// what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let (digest, ready) = (cx.env.cluster_digest, self.is_ready());
         let is_lost = cx.env.cluster.members.get(&cx.me()).is_some_and(|member| member.lost.value);

@@ -28,7 +28,7 @@ enum Step {
     Gossip { from: u8, to: u8 },
     /// A node saves the ring that it knows, and fetches the partitions that it has to fetch.
     CatchUp { at: u8 },
-    /// A node starts with this release. Only worlds that an earlier release has founded contain other nodes.
+    /// A node restarts with this release. This has an effect only in a cluster that an earlier release has founded.
     Upgrade { at: u8 },
 }
 
@@ -254,7 +254,6 @@ quickcheck! {
             && (first.claimants().next().is_none() || first.ring.members().iter().all(is_kept))
     }
 
-    /// No member returns to an earlier status, and no node goes back to an older ring.
     fn no_status_and_no_ring_goes_back(steps: Vec<Step>) -> bool {
         let mut world = World::new();
         steps.iter().all(|step| {

@@ -12,15 +12,15 @@ use crate::ring::{Claimant, Partition, RingVersion};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
     pub status: MemberStatus,
-    /// The member's name and address. Written by the member itself.
+    /// The member's name and address. The member itself writes them.
     pub contact: Register<Contact>,
-    /// The member's share of the partitions. Written by operators.
+    /// The member's share of the partitions. Operators write it.
     pub share: Register<Share>,
-    /// The member's progress in the current ownership change. Written by the member itself.
+    /// The member's progress in the current ownership change. The member itself writes it.
     pub progress: Progress,
     /// The latest boot of each store that the member has run on.
     pub boots: BTreeMap<StoreId, LastBoot>,
-    /// True if the member has lost its disk and still lacks data. Written by the member itself.
+    /// True if the member has lost its disk and still lacks data. The member itself writes this.
     pub lost: Register<bool>,
 }
 
@@ -97,7 +97,7 @@ impl Contact {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Share {
     pub weight: u16,
-    /// Nodes in one zone fail together, so replicas are spread over zones. Empty: no particular zone.
+    /// Nodes in one zone fail together, so replicas are spread over zones. An empty name means no particular zone.
     pub zone: String,
 }
 

@@ -127,7 +127,8 @@ pub enum PropsError {
     Datatype(Datatype),
     /// The precision is not in the allowed range, or higher than before.
     Precision(u8),
-    /// The property conflicts with another one, or cannot be changed (any more). `why` are the words of Riak.
+    /// The property conflicts with another one, or cannot be changed (any more). `why` is the explanation that Riak
+    /// gives.
     Unfit { name: &'static str, why: &'static str },
     /// The properties that Cartwheel only stores exceed a limit.
     Others { what: &'static str, got: usize, limit: usize },
@@ -251,7 +252,7 @@ impl Props {
         Ok(())
     }
 
-    /// Checks the size of the properties without effect.
+    /// Checks the number and size of the properties that Cartwheel stores but does not interpret.
     pub fn check_others(&self) -> Result<(), PropsError> {
         let counts = [
             ("properties", self.others.len(), OTHERS_MAX),
@@ -410,7 +411,7 @@ impl Cluster {
         }
     }
 
-    /// A planted bug: keeps a bucket's properties in `own` if those in this state have the same count.
+    /// Keeps a bucket's properties in `own` if those in this state have the same count. Only a planted bug does this.
     pub(super) fn keep_own_props_on_tie(&mut self, own: &Self) {
         for (bucket, ours) in &own.props {
             if let Some(register) = self.props.get_mut(bucket)

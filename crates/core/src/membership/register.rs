@@ -32,7 +32,7 @@ impl<T: Clone + Ord> Register<T> {
     }
 }
 
-/// Merges two maps, and with `merge` the entries that are in both.
+/// Merges two maps. Entries that are in both maps are combined with `merge`.
 pub(super) fn merge_entries<K: Clone + Ord, V: Clone>(
     ours: &mut BTreeMap<K, V>,
     theirs: &BTreeMap<K, V>,

@@ -49,7 +49,7 @@ pub(super) struct StartupCheck {
     /// The last answer of each peer since the node entered its current state.
     answers: BTreeMap<NodeId, PeerAnswer>,
     rejected_by: Option<(NodeId, Instant)>,
-    /// The boot of this store that peers have seen instead of this one. Only valid in [`StartupState::Yielding`].
+    /// The boot of this store that peers have seen instead of this one. It is valid only in [`StartupState::Yielding`].
     pub seen_boot: u64,
     pub remaining_data: RemainingData,
 }
@@ -121,8 +121,8 @@ impl StartupCheck {
         (is_valid && self.state == StartupState::Waiting).then_some(peer)
     }
 
-    /// Checks whether every reachable member has reported what it remembers of this store. In a large cluster,
-    /// [`PEERS_ASKED_MAX`] members are enough. Also returns `true` when the time to wait for them is up.
+    /// Checks whether every reachable member has reported what it remembers of this store, or the time to wait for them
+    /// is up. In a large cluster, [`PEERS_ASKED_MAX`] members are enough.
     pub fn has_heard_enough(&self, env: &Env, now: Instant) -> bool {
         let others =
             env.cluster.active().filter(|node| *node != env.config.node && !env.is_unavailable(*node));

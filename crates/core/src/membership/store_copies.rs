@@ -48,7 +48,8 @@ pub(crate) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 struct NodeMarks {
     /// The mark that the node has reported last.
     last: StoreMark,
-    /// The marks that prove most. Those of one store are from different boots, and each is higher than the one before it.
+    /// The highest marks of the node. The marks of one store are from different boots, and each is higher than the one
+    /// before.
     highest: Vec<StoreMark>,
 }
 
@@ -107,12 +108,12 @@ pub struct PeerAdmission(BTreeMap<NodeId, AcceptedBoot>);
 struct AcceptedBoot {
     boot: BootId,
     last_heard_at: Instant,
-    rival: Option<Rival>,
+    rival: Option<CompetingBoot>,
 }
 
 /// Another boot that tries to connect under the same node ID.
 #[derive(Clone, Copy, Debug)]
-struct Rival {
+struct CompetingBoot {
     /// The time of its first attempt. After a long pause, its next attempt counts as the first one again.
     first_attempt_at: Instant,
     /// The time of its first attempt since the accepted boot was last heard. If the accepted boot stays silent from
@@ -120,7 +121,7 @@ struct Rival {
     waiting_since: Instant,
 }
 
-impl Rival {
+impl CompetingBoot {
     fn new(now: Instant) -> Self {
         Self { first_attempt_at: now, waiting_since: now }
     }
@@ -141,9 +142,9 @@ impl PeerAdmission {
             self.0.entry(node).or_insert(AcceptedBoot { boot, last_heard_at: now, rival: None });
             return Ok(());
         };
-        let rival = accepted.rival.get_or_insert(Rival::new(now));
+        let rival = accepted.rival.get_or_insert(CompetingBoot::new(now));
         if now.since(rival.waiting_since) >= Self::PAUSE_MAX && accepted.last_heard_at > rival.waiting_since {
-            *rival = Rival::new(now);
+            *rival = CompetingBoot::new(now);
         } else if accepted.last_heard_at > rival.waiting_since {
             rival.waiting_since = now;
         } else if now.since(rival.waiting_since) >= Self::SILENCE_MAX {

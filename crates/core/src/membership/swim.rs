@@ -101,8 +101,8 @@ pub(crate) enum SwimEffect {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SwimTimer {
-    /// The time of the probed member is over: ask other nodes to probe it. Runs before [`SwimTimer::Probe`] if both are
-    /// due.
+    /// The time of the probed member is over: ask other nodes to probe it. This timer runs before [`SwimTimer::Probe`]
+    /// if both are due.
     IndirectProbe { probed: Identity, token: TimerToken },
     /// Evaluate the last probe, and start the next one.
     Probe { token: TimerToken },
@@ -232,7 +232,7 @@ impl Swim {
         self.ignored
     }
 
-    /// Runs `act` on `foca`. Also starts the timer for announcements if any member is down.
+    /// Runs `act` on `foca`, and starts the timer for announcements if any member is down.
     fn run<R>(
         &mut self,
         now: Instant,

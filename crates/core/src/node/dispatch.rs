@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::Machines;
-use crate::anti_entropy::Answers;
+use crate::anti_entropy::ExchangeServer;
 use crate::boundary::{
     AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, Condition, Invalid, ReadOptions,
 };
@@ -139,7 +139,8 @@ impl Machines {
         self.start_put(cx, Caller::Client(call), options.condition, put)
     }
 
-    /// A data type merges all siblings, so a bucket that drops some of them would lose changes.
+    /// Refuses a change of a data type in a bucket that drops siblings. A data type merges all siblings, so such a
+    /// bucket would lose changes.
     fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), Invalid> {
         match put.write.value {
             WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => Err(Invalid::OneValue),
@@ -307,7 +308,7 @@ impl Machines {
                 StartupState::Ready => self.on_anti_entropy(cx, from, message),
                 // This node replies that it holds nothing, so that a home that recovers its data does not have to wait
                 // for it.
-                StartupState::Yielding => Answers::reply_no_difference(cx, from, &message),
+                StartupState::Yielding => ExchangeServer::reply_no_difference(cx, from, &message),
                 StartupState::Waiting => {}
             },
             Message::Membership(message) => {
@@ -413,11 +414,11 @@ impl Machines {
     fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {
         match message {
             AntiEntropyMessage::Compare { op, partition, nodes } => {
-                Answers::on_compare(cx, from, op, partition, nodes);
+                ExchangeServer::on_compare(cx, from, op, partition, nodes);
             }
             AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),
             AntiEntropyMessage::Keys { op, partition, leaves, keys } => {
-                Answers::on_keys(cx, from, op, partition, leaves, keys);
+                ExchangeServer::on_keys(cx, from, op, partition, leaves, keys);
             }
             AntiEntropyMessage::KeysDiffer { op, keys } => self.exchanges.on_keys_differ(cx, from, op, keys),
         }
@@ -444,8 +445,8 @@ impl Machines {
     }
 
     /// Raises the fence after all members have agreed on some tombstones for the first time. `highest` is the highest
-    /// fence that a member had when it agreed. No message that was under way at that time was sent behind the new fence.
-    /// All members go behind the new fence before they are asked again.
+    /// fence that a member had when it agreed. Every message that was in flight at that time therefore has a lower
+    /// fence than the new one. All members adopt the new fence before they are asked again.
     pub(super) fn raise_reaping_fence(&mut self, cx: &mut Cx, highest: Option<u64>) {
         if let Some(fence) = highest {
             self.gossip.raise_fence(cx, fence + 1);

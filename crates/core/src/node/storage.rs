@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::Machines;
-use crate::anti_entropy::Answers;
+use crate::anti_entropy::ExchangeServer;
 use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::key::Key;
@@ -57,13 +57,13 @@ impl Machines {
                 self.exchanges.on_hashes(cx, op, result);
             }
             (TreeHashes { result, .. }, Some(Waiter::AnswerHashes { from, op, theirs })) => {
-                Answers::on_hashes(cx, from, op, &theirs, result);
+                ExchangeServer::on_hashes(cx, from, op, &theirs, result);
             }
             (LeafKeys { result, .. }, Some(Waiter::ExchangeKeys { op, leaves })) => {
                 self.exchanges.on_keys(cx, op, leaves, result);
             }
             (LeafKeys { result, .. }, Some(Waiter::AnswerKeys { from, op, theirs })) => {
-                Answers::on_leaf_keys(cx, from, op, theirs, result);
+                ExchangeServer::on_leaf_keys(cx, from, op, theirs, result);
             }
             (Page { result, .. }, Some(Waiter::HandoffScan { partition })) => {
                 self.handoff.on_page(cx, partition, result);
@@ -175,8 +175,8 @@ impl Machines {
             (Ok(Err(UpdateError::NotFound)), Waiter::PutHint { op, home }) => {
                 self.puts.on_record_missing(cx, op, home);
             }
-            // These include a put whose new actor has no dots left (`UpdateError::Spent`). Another node can coordinate
-            // that put, because it has other actors.
+            // One of these errors is that of a put whose new actor has no dots left (`UpdateError::Spent`). Another
+            // node can coordinate that put, because it has other actors.
             (Ok(Err(_)), waiter) => self.on_update_failed(cx, waiter, StorageError::Failed),
         }
     }

@@ -55,7 +55,7 @@ struct World {
     records: [Record; STORES],
     clients: [LastRead; STORES],
     forwarded: Vec<Write>,
-    /// For each write, the writes that its client knew.
+    /// The writes that the client of each write knew.
     known: BTreeMap<RequestId, BTreeSet<RequestId>>,
     mints: u64,
 }

@@ -269,14 +269,15 @@ impl Handoff {
         cx.apply(key.clone(), update, Waiter::HandoffDrop);
     }
 
-    /// The store has deleted the record, and this is durable.
+    /// Records that the store has durably deleted the record.
     pub fn on_dropped(&mut self, cx: &mut Cx, key: Key) {
         self.records_given += 1;
         cx.event(Event::HandedOver { key });
         self.finish_deletion(cx, true);
     }
 
-    /// The store refused to delete the record, because the record has changed or has hints by now.
+    /// Schedules another check of a record that the store refused to delete, because it has changed or has hints by
+    /// now.
     pub fn on_kept(&mut self, cx: &mut Cx, key: &Key) {
         let partition = cx.env.cluster.ring.partition(key.token());
         self.finish_deletion(cx, false);

@@ -87,9 +87,9 @@ struct World {
     stores: [Store; STORES as usize],
     contexts: [Context; STORES as usize],
     issued: BTreeMap<Dot, RequestId>,
-    /// For each write, all writes that its client knew.
+    /// The writes that the client of each write knew.
     known_by_client: BTreeMap<RequestId, BTreeSet<RequestId>>,
-    /// For each store, all writes that the last reader of this store knew.
+    /// The writes that the last reader of each store knew.
     known_by_reader: [BTreeSet<RequestId>; STORES as usize],
     writes: u128,
 }

@@ -57,8 +57,9 @@ pub(crate) struct Reaper {
     /// The store reads a page of tombstones.
     is_reading: bool,
     budget: Budget,
-    /// The highest fence of all members in the latest first rounds. The members raise their fence above it when no further
-    /// round follows at once. Each new fence is saved by all members, and makes them refuse the writes on their way.
+    /// The highest fence of all members in the latest first rounds. The members raise their fence above it when no
+    /// further round follows at once. All members must save each new fence, and then refuse the writes that are still
+    /// in flight.
     fence_to_exceed: Option<u64>,
     /// The number of tombstones that this node has deleted since its start.
     pub reaped: u64,
@@ -109,8 +110,8 @@ impl Reaper {
         }
     }
 
-    /// Abandons the current round if it has timed out. Tombstones that all members have agreed on once get a few more
-    /// rounds. Then begins the next scan for tombstones. Returns the same as [`on_agree`](Self::on_agree).
+    /// Abandons the current round if it has timed out, and begins the next scan for tombstones. Tombstones that all
+    /// members have agreed on once get a few more rounds. Returns the same as [`on_agree`](Self::on_agree).
     pub fn on_timer(&mut self, cx: &mut Cx) -> Option<u64> {
         Self::schedule_scan(cx);
         if let Some(round) = self.round.take_if(|round| round.deadline <= cx.time()) {
@@ -313,7 +314,7 @@ impl Reaper {
         }
     }
 
-    /// The store has deleted a tombstone, and this is durable.
+    /// Counts a tombstone that the store has durably deleted.
     pub fn on_dropped(&mut self, cx: &mut Cx, key: Key) {
         self.reaped += 1;
         cx.event(Event::Reaped { key });

@@ -25,9 +25,9 @@ pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
     /// The last dot that *this store* issued for the key. It allows the store to continue the count of that actor.
-    /// `None` if the record was created by a merge.
+    /// `None`: a merge created the record.
     pub last_dot: Option<Dot>,
-    /// The homes that still miss the state of this record: one hint for each. Sorted, without duplicates.
+    /// The homes that still miss the state of this record: one hint for each. The list is sorted and has no duplicates.
     pub hints: Vec<NodeId>,
 }
 

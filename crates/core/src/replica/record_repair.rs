@@ -57,7 +57,8 @@ struct Rebuild {
 }
 
 impl Rebuild {
-    /// Returns `None` if this node is a home of the key and there is no other home to ask.
+    /// Creates the rebuild of `key`. Returns `None` if this node is a home of the key and there is no other home to
+    /// ask.
     fn new(cx: &Cx, key: &Key) -> Option<Self> {
         let homes = cx.placement(key, cx.env.config.n).homes();
         let is_home = homes.contains(&cx.me());
@@ -73,7 +74,7 @@ impl Rebuild {
         })
     }
 
-    /// Checks whether all homes have replied that can, and at least one of them has sent its state.
+    /// Checks whether all homes that can reply have done so, and at least one of them has sent its state.
     fn is_complete(&self) -> bool {
         self.has_state && self.missing.is_subset(&self.excused)
     }
@@ -116,7 +117,7 @@ impl RecordRebuilder {
         }
     }
 
-    /// Asks the homes that have not replied once more. After a ring change, this can be other homes.
+    /// Repeats the request to the homes that have not replied. After a ring change, the key may have other homes.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
         cx.env.peer_requests.end_all(Requester::Rebuilder);
@@ -177,7 +178,7 @@ impl RecordRebuilder {
         cx.event(Event::RecordMended { key });
     }
 
-    /// The store did not write the new record. The damage is detected again at the next access.
+    /// Gives up a rebuild whose record the store did not write. The damage is detected again at the next access.
     pub fn on_failed(&mut self, key: &Key) {
         self.records.remove(key);
     }

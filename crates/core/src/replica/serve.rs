@@ -15,7 +15,7 @@ use crate::version::{Digest, Siblings};
 pub(crate) struct ReplicaServer;
 
 impl ReplicaServer {
-    /// For a planted bug: a write with this fence passes every node that has the bug.
+    /// The fence of repairs under [`Flaw::RepairTreatsMissingAsStale`]. It passes every node that has this planted bug.
     pub const UNFENCED: u64 = u64::MAX;
 
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
@@ -102,7 +102,7 @@ impl ReplicaServer {
         cx.apply(key, update, Waiter::Write { from, op });
     }
 
-    /// Acknowledges a write. The state must be durable before.
+    /// Acknowledges a write. Call this only when the state is durable.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
         match cx.env.own_mark() {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),

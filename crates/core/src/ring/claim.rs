@@ -30,9 +30,8 @@ use crate::id::NodeId;
 /// A node that can keep partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claimant {
-    /// Its id.
     pub node: NodeId,
-    /// Its share relative to the others; at least 1 (0 counts as 1).
+    /// The node's share relative to the others. A weight of 0 counts as 1.
     pub weight: u16,
     /// Nodes in one zone can fail together. The number has no meaning except that it identifies the zone.
     pub zone: u64,
@@ -224,7 +223,7 @@ impl<'a> Assignment<'a> {
     /// Swaps first homes with other homes, until each node is the first home of about 1 / N of its partitions.
     fn balance_first_homes(&mut self, before: &[&[Option<usize>]]) {
         let n = self.n as i64;
-        // For each node, N times the number of partitions of which it should still become the first home.
+        // `wanted` is N times the number of partitions of which each node should still become the first home.
         let mut wanted: Vec<i64> =
             self.shares.iter().zip(&self.missing).map(|(share, missing)| share - missing).collect();
         self.homes.iter().for_each(|homes| wanted[homes[0]] -= n);

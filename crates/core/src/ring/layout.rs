@@ -17,7 +17,7 @@ pub(super) struct Layout {
     homes: Vec<NodeId>,
     /// The first home of each partition.
     owners: Vec<NodeId>,
-    /// For each partition, the distinct homes of that partition and the following ones, at most
+    /// The preference list of each partition: the distinct homes of that partition and the following ones, at most
     /// [`PREFERENCE_LIST_MAX`](super::PREFERENCE_LIST_MAX).
     preference_lists: Vec<Arc<[NodeId]>>,
 }

@@ -9,7 +9,6 @@ use crate::id::NodeId;
 /// A partition that changes its owner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
-    /// The partition.
     pub partition: Partition,
     /// The owner before the change.
     pub from: NodeId,
@@ -20,7 +19,6 @@ pub struct Move {
 /// The number of partitions that a node owns before and after a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
-    /// The node.
     pub node: NodeId,
     /// The number of partitions before the change: 0 for a new node.
     pub before: u32,

@@ -36,7 +36,7 @@ impl PreferenceList {
         &self.nodes[..self.homes]
     }
 
-    /// Returns the fallbacks, in order.
+    /// Returns the nodes after the homes, in the order in which they replace homes that do not answer.
     pub fn fallbacks(&self) -> &[NodeId] {
         &self.nodes[self.homes..]
     }

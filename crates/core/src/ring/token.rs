@@ -6,7 +6,6 @@ use core::fmt;
 pub struct Token(pub u64);
 
 impl Token {
-    /// Returns the token of a key.
     pub fn of(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
         let mut hasher = xxhash_rust::xxh3::Xxh3::new();
         for part in [bucket_type, bucket, key] {

@@ -67,7 +67,7 @@ pub struct Placement {
     /// The nodes that gets read from. They also coordinate puts. During a ring change, the last fallbacks are the nodes
     /// that only the other set of homes and its fallbacks include.
     pub list: PreferenceList,
-    /// During a ring change: the other set of homes. A put needs a quorum of these homes as well.
+    /// The other set of homes during a ring change. A put needs a quorum of these homes as well.
     pub joint: Option<PreferenceList>,
 }
 
@@ -142,7 +142,6 @@ impl Ring {
         self.0.version
     }
 
-    /// Returns the epoch of this state.
     pub fn epoch(&self) -> RingEpoch {
         self.0.version.epoch
     }
@@ -308,7 +307,7 @@ mod tests {
         assert_eq!(switching.transfer(at, 3).0, []);
     }
 
-    /// Otherwise, a cluster of three would have no fallbacks while a fourth member joins.
+    /// Without the joining member, a cluster of three would have no fallbacks during the ring change.
     #[test]
     fn a_joining_member_is_a_fallback_before_it_is_a_home() {
         let (ring, copying) = moving();

@@ -59,7 +59,7 @@ mod tests {
         assert_eq!(cut(&[dot(1, 1, 90).actor, dot(2, 1, 3).actor], 1), [dot(1, 1, 90), dot(2, 1, 3)]);
     }
 
-    /// A simple but slow implementation: for each entry, it searches all others for a later actor of the same node.
+    /// Prunes in a simple but slow way: for each entry, it searches all others for a later actor of the same node.
     fn pruned_slowly(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
         let entries = past.entries();
         let is_superseded = |dot: &Dot| {

@@ -33,11 +33,11 @@ pub enum Value {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     pub dot: Dot,
-    /// The versions that the client knew when it wrote. Never contains `dot`.
+    /// The versions that the client knew when it wrote. They never include `dot`.
     pub past: VersionVector,
     pub request: RequestId,
-    /// The time at which the node that received the client's request read its clock, but later than all versions that
-    /// the client had read. People can read this time. It decides under last-write-wins, and in buckets that show one
+    /// The clock time of the node that received the client's request, raised to be later than all versions that the
+    /// client had read. People can read this time. It decides under last-write-wins, and in buckets that show one
     /// value.
     pub written_at: WallTime,
     pub value: Value,
@@ -73,9 +73,9 @@ pub enum Policy {
 pub struct Digest(pub u128);
 
 /// The state of one key: its concurrent versions, ordered by dot. No version's past contains the dot of another
-/// version. Cheap to clone. A state is *closed*: if it knows a dot (as a version or in a past), it also knows every
-/// earlier dot of the same actor. Therefore a version vector can represent a past exactly. States stay closed because
-/// nodes only send whole states to each other.
+/// version. A state is cheap to clone. It is *closed*: if it knows a dot (as a version or in a past), it also knows
+/// every earlier dot of the same actor. Therefore a version vector can represent a past exactly. States stay closed
+/// because nodes only send whole states to each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Siblings(Arc<[Version]>);
 
@@ -125,7 +125,7 @@ impl Siblings {
         Digest(xxh3_128(dots.as_flattened()))
     }
 
-    /// Checks whether both have the same versions. This takes less time than to compare [digests](Self::digest).
+    /// Checks whether both have the same versions. This is faster than a comparison of their [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
         let [own, theirs] = [self, other].map(|state| state.0.iter().map(|version| version.dot));
         Arc::ptr_eq(&self.0, &other.0) || own.eq(theirs)

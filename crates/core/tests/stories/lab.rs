@@ -139,9 +139,9 @@ pub struct TestCluster {
     pub broken: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
     pub hung: BTreeSet<u64>,
-    /// The setting for nodes that start from now on.
+    /// The limit for hints on nodes that start from now on.
     pub hint_bytes_max: u64,
-    /// The setting for nodes that start from now on.
+    /// The limit for siblings on nodes that start from now on.
     pub siblings_bytes_max: Option<u64>,
     /// The address of nodes that start from now on.
     pub address: &'static str,

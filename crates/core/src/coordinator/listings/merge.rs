@@ -33,7 +33,7 @@ pub(super) struct PartBuilder {
 }
 
 impl PartBuilder {
-    /// `most` is the number of entries that the caller still wants.
+    /// Returns whether the part has reached a limit of a page, or the `most` entries that the caller still wants.
     pub fn is_full(&self, most: usize) -> bool {
         self.entries.len() >= most.min(ENTRIES_PER_PAGE_MAX) || self.bytes >= PAGE_BYTES_MAX
     }

@@ -22,8 +22,8 @@ pub(super) struct Assignment {
 pub(super) struct UncoveredPartition(pub Partition);
 
 /// Assigns each partition of `wanted` to one of its `homes`. The node that holds most of the remaining partitions comes
-/// first. If several hold equally many, `me` comes first, because it needs no message. Then follow the nodes after `me`
-/// in the order of their ids, so that the listings of different coordinators use different nodes.
+/// first. If several hold equally many, `me` comes first, because it needs no message. The nodes after `me` follow in
+/// the order of their ids, so that the listings of different coordinators use different nodes.
 pub(super) fn plan(
     wanted: &[Partition],
     me: NodeId,

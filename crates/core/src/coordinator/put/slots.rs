@@ -38,8 +38,9 @@ struct Slot {
 }
 
 impl Slots {
-    /// Creates a slot for each home of both sets. If `sloppy` is on, fallbacks replace suspected homes. Also returns
-    /// the home for which the coordinator `me` must store a hint with its own copy, if `me` is not a home itself.
+    /// Creates a slot for each home of both sets. If `sloppy` is on, fallbacks replace suspected homes. If the
+    /// coordinator `me` is not a home itself, this also returns the home for which `me` must store a hint with its own
+    /// copy.
     pub fn choose(
         me: NodeId,
         placement: &Placement,
@@ -92,7 +93,8 @@ impl Slots {
         others.map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home))).collect()
     }
 
-    /// Returns what `node` still has to store: the write, and a hint if there is a home with it. `None`: nothing.
+    /// Returns `Some` if `node` still has to store the write. It contains the home for which `node` must store a hint,
+    /// if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
         let slot = self.slots.iter().find(|slot| slot.node == node && !slot.is_settled)?;
         Some((slot.node != slot.home && !slot.omits_hint).then_some(slot.home))
@@ -220,7 +222,7 @@ impl Slots {
         waiting.map(|slot| slot.home).collect()
     }
 
-    /// Returns the nodes other than `me` that slots which are not settled wait for.
+    /// Returns the nodes other than `me` that still have to store the write for an unsettled slot.
     pub fn pending_nodes(&self, me: NodeId) -> Vec<NodeId> {
         self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
     }

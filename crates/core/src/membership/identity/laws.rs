@@ -10,7 +10,7 @@ use crate::membership::{Change, Cluster, Progress, Share};
 use crate::ring::{Partition, Ring};
 
 const FOUNDERS: u64 = 3;
-/// The founders and the nodes that join later.
+/// The number of founders and of nodes that join later, together.
 const NODES: u64 = 5;
 const N: u8 = 2;
 
@@ -52,7 +52,8 @@ fn node_id(index: u8) -> NodeId {
     NodeId(u64::from(index) + 1)
 }
 
-/// `proposing` is a bit mask of the founders whose release proposes identities.
+/// Creates all nodes with the same first state. `proposing` is a bit mask of the founders whose release proposes
+/// identities.
 fn create_cluster(proposing: u8) -> (Vec<Node>, u8) {
     let founders: Vec<NodeId> = (1..=FOUNDERS).map(NodeId).collect();
     let mut first = Cluster::founded(&founders, Ring::new(&founders, 8, N).unwrap(), N, &BTreeMap::new());

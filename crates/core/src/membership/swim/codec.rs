@@ -43,15 +43,15 @@ mod kind {
 
 /// The bytes are not a valid message, or the buffer has no room for them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Malformed;
+pub(crate) struct CodecError;
 
-impl fmt::Display for Malformed {
+impl fmt::Display for CodecError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("malformed failure-detection message")
     }
 }
 
-impl core::error::Error for Malformed {}
+impl core::error::Error for CodecError {}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Packet {
@@ -65,31 +65,31 @@ impl Packet {
         bytes.get(1) == Some(&kind::DOWN_NOTICE)
     }
 
-    pub fn decode(mut bytes: &[u8]) -> Result<Self, Malformed> {
+    pub fn decode(mut bytes: &[u8]) -> Result<Self, CodecError> {
         if bytes.len() > PACKET_BYTES_MAX {
-            return Err(Malformed);
+            return Err(CodecError);
         }
         let header = SwimCodec.decode_header(&mut bytes)?;
         let mut news = Vec::new();
         if carries_news(&header.message) {
-            let count = usize::from(bytes.try_get_u16().map_err(|_| Malformed)?);
+            let count = usize::from(bytes.try_get_u16().map_err(|_| CodecError)?);
             if bytes.len() != count * MEMBER_BYTES {
-                return Err(Malformed);
+                return Err(CodecError);
             }
             news.reserve_exact(count);
             for _ in 0..count {
                 news.push(SwimCodec.decode_member(&mut bytes)?);
             }
         }
-        if bytes.is_empty() { Ok(Self { header, news }) } else { Err(Malformed) }
+        if bytes.is_empty() { Ok(Self { header, news }) } else { Err(CodecError) }
     }
 
-    pub fn encode(&self) -> Result<Vec<u8>, Malformed> {
+    pub fn encode(&self) -> Result<Vec<u8>, CodecError> {
         let mut bytes =
             Vec::with_capacity(HEADER_BYTES + 3 + IDENTITY_BYTES + self.news.len() * MEMBER_BYTES);
         SwimCodec.encode_header(&self.header, &mut bytes)?;
         if carries_news(&self.header.message) {
-            bytes.put_u16(u16::try_from(self.news.len()).map_err(|_| Malformed)?);
+            bytes.put_u16(u16::try_from(self.news.len()).map_err(|_| CodecError)?);
             for member in &self.news {
                 SwimCodec.encode_member(member, &mut bytes)?;
             }
@@ -106,9 +106,9 @@ fn carries_news(message: &Message<Identity>) -> bool {
 pub(crate) struct SwimCodec;
 
 impl Codec<Identity> for SwimCodec {
-    type Error = Malformed;
+    type Error = CodecError;
 
-    fn encode_header(&mut self, header: &Header<Identity>, mut buf: impl BufMut) -> Result<(), Malformed> {
+    fn encode_header(&mut self, header: &Header<Identity>, mut buf: impl BufMut) -> Result<(), CodecError> {
         use Message::*;
         let (kind, probe, about) = match header.message {
             Ping(probe) => (kind::PING, Some(probe), None),
@@ -122,10 +122,10 @@ impl Codec<Identity> for SwimCodec {
             Gossip => (kind::GOSSIP, None, None),
             TurnUndead => (kind::DOWN_NOTICE, None, None),
             // A broadcast carries data of the application. Cartwheel sends none.
-            Broadcast => return Err(Malformed),
+            Broadcast => return Err(CodecError),
         };
         if buf.remaining_mut() < HEADER_BYTES + 1 + IDENTITY_BYTES {
-            return Err(Malformed);
+            return Err(CodecError);
         }
         buf.put_u8(VERSION);
         buf.put_u8(kind);
@@ -141,9 +141,9 @@ impl Codec<Identity> for SwimCodec {
         Ok(())
     }
 
-    fn decode_header(&mut self, mut buf: impl Buf) -> Result<Header<Identity>, Malformed> {
+    fn decode_header(&mut self, mut buf: impl Buf) -> Result<Header<Identity>, CodecError> {
         if buf.remaining() < HEADER_BYTES || buf.get_u8() != VERSION {
-            return Err(Malformed);
+            return Err(CodecError);
         }
         let kind = buf.get_u8();
         let src = read_identity(&mut buf)?;
@@ -152,9 +152,9 @@ impl Codec<Identity> for SwimCodec {
         Ok(Header { src, src_incarnation, dst, message: read_message(kind, &mut buf)? })
     }
 
-    fn encode_member(&mut self, member: &Member<Identity>, mut buf: impl BufMut) -> Result<(), Malformed> {
+    fn encode_member(&mut self, member: &Member<Identity>, mut buf: impl BufMut) -> Result<(), CodecError> {
         if buf.remaining_mut() < MEMBER_BYTES {
-            return Err(Malformed);
+            return Err(CodecError);
         }
         put_identity(&mut buf, *member.id());
         buf.put_u16(member.incarnation());
@@ -166,9 +166,9 @@ impl Codec<Identity> for SwimCodec {
         Ok(())
     }
 
-    fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<Identity>, Malformed> {
+    fn decode_member(&mut self, mut buf: impl Buf) -> Result<Member<Identity>, CodecError> {
         if buf.remaining() < MEMBER_BYTES {
-            return Err(Malformed);
+            return Err(CodecError);
         }
         let id = read_identity(&mut buf)?;
         let incarnation = buf.get_u16();
@@ -176,15 +176,15 @@ impl Codec<Identity> for SwimCodec {
             0 => State::Alive,
             1 => State::Suspect,
             2 => State::Down,
-            _ => return Err(Malformed),
+            _ => return Err(CodecError),
         };
         Ok(Member::new(id, incarnation, state))
     }
 }
 
-fn read_message(kind: u8, buf: &mut impl Buf) -> Result<Message<Identity>, Malformed> {
+fn read_message(kind: u8, buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
     let probe_number =
-        if kind <= kind::FORWARDED_ACK { buf.try_get_u8().map_err(|_| Malformed)? } else { 0 };
+        if kind <= kind::FORWARDED_ACK { buf.try_get_u8().map_err(|_| CodecError)? } else { 0 };
     Ok(match kind {
         kind::PING => Message::Ping(probe_number),
         kind::ACK => Message::Ack(probe_number),
@@ -196,13 +196,13 @@ fn read_message(kind: u8, buf: &mut impl Buf) -> Result<Message<Identity>, Malfo
         kind::FEED => Message::Feed,
         kind::GOSSIP => Message::Gossip,
         kind::DOWN_NOTICE => Message::TurnUndead,
-        _ => return Err(Malformed),
+        _ => return Err(CodecError),
     })
 }
 
-fn read_identity(buf: &mut impl Buf) -> Result<Identity, Malformed> {
+fn read_identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
     if buf.remaining() < IDENTITY_BYTES {
-        return Err(Malformed);
+        return Err(CodecError);
     }
     Ok(Identity { node: NodeId(buf.get_u64()), boot: buf.get_u64(), renewal: buf.get_u32() })
 }

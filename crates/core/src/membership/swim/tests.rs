@@ -140,7 +140,7 @@ fn a_node_that_restarts_quickly_is_never_down() {
     }
 }
 
-/// This happens, for example, if the node starts from an old copy of its disk.
+/// A node has an old boot number if it starts from an old copy of its disk, for example.
 #[test]
 fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
     for (boot, old_boot) in [(2, 1), (7, 0), (7, 7)] {

@@ -19,7 +19,6 @@ enum Step {
     Create(Props),
     Activate,
     Update(Props),
-    /// Sets the properties of a bucket of the type.
     SetBucketProps(Props),
     /// Sets or removes an entry of the metadata.
     SetMetadata(Option<u8>),

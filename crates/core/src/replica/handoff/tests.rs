@@ -243,7 +243,6 @@ fn a_reply_from_the_wrong_node_does_not_count() {
     assert_eq!(node.take_updates(), []);
 }
 
-/// If a record cannot be moved, the node checks its partition again later.
 #[test]
 fn a_record_that_could_not_be_moved_is_tried_again() {
     for obstacle in ["away", "refused", "kept", "failed"] {

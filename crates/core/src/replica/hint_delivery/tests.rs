@@ -258,7 +258,8 @@ fn a_pass_that_times_out_is_repeated() {
     }
 }
 
-/// Otherwise, a large value would be sent over a slow link again and again, and its hint would stay for ever.
+/// With a fixed timeout, a large value would be sent over a slow link again and again, and its hint would stay for
+/// ever.
 #[test]
 fn a_home_has_more_time_for_a_page_with_large_values() {
     for is_suspected in [false, true] {

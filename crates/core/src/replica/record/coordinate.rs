@@ -145,16 +145,16 @@ impl Record {
         Cow::Borrowed(write)
     }
 
-    /// For a planted bug: returns the last dot of the store of `mint` that the stored state knows, so that the count
-    /// continues there.
+    /// Returns the last dot of the store of `mint` that the stored state knows. A planted bug continues the count
+    /// there.
     fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
         let seen = self.siblings.context().0;
         let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
         seen.entries().iter().copied().filter(is_own).max()
     }
 
-    /// For a planted bug: returns `write` as a coordinator understands it if all siblings share one version vector.
-    /// If the client did not know the whole state, the write replaces none of the stored versions.
+    /// Returns `write` as a coordinator understands it if all siblings share one version vector, which is a planted
+    /// bug. If the client did not know the whole state, the write replaces none of the stored versions.
     fn without_dots(&self, write: &Write) -> Write {
         let mut write = write.clone();
         if !write.context.0.covers(&self.siblings.context().0) {

@@ -219,7 +219,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
     assert_eq!(siblings.merge(&first, Policy::KeepSiblings).versions().len(), 2);
 }
 
-/// This holds for any number of coordinators, and after a delete as well as after a plain value.
+/// The elements stay removed for any number of coordinators, after a delete as well as after a plain value.
 #[test]
 fn a_copy_that_missed_a_delete_does_not_restore_elements_of_a_data_type() {
     check_that_elements_stay_deleted_after(Value::Tombstone);

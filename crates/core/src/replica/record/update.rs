@@ -79,8 +79,8 @@ pub struct Change {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum UpdateError {
-    /// The record does not exist. Or it does not have the hint that the update was to delete or redirect: each hint
-    /// must be subtracted from the totals only once.
+    /// The record does not exist, or does not have the hint that the update was to delete or redirect. Each hint must
+    /// be subtracted from the totals only once.
     NotFound,
     /// The record is not deleted, because its state has changed or because it has hints.
     MovedOn,

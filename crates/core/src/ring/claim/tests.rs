@@ -94,7 +94,7 @@ fn equal_nodes(ids: impl IntoIterator<Item = u64>) -> Vec<Claimant> {
 }
 
 quickcheck! {
-    /// This also applies to the first few homes, which buckets with a smaller N use.
+    /// The rule also applies to the first few homes, which buckets with a smaller N use.
     fn homes_are_distinct_nodes_in_as_many_zones_as_possible(history: History) -> bool {
         history.all(|nodes, _, homes| {
             let zones: BTreeMap<NodeId, u64> = nodes.iter().map(|node| (node.node, node.zone)).collect();
@@ -117,7 +117,7 @@ quickcheck! {
         })
     }
 
-    /// The simulator checks the same (`IMBALANCE_MAX`).
+    /// The simulator checks the same bound (`IMBALANCE_MAX`).
     fn nodes_with_equal_shares_keep_about_the_same_number_of_partitions(history: History) -> bool {
         history.with_equal_shares().all(|_, _, homes| {
             let kept = kept(homes);

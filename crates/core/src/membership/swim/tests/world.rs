@@ -26,7 +26,7 @@ pub enum StatusChange {
     Alive(NodeId),
 }
 
-/// A node that is running, since one particular start.
+/// One boot of a running node.
 struct Process {
     start_number: u64,
     swim: Swim,
