@@ -1,4 +1,4 @@
-//! Digests of the outputs of a node.
+//! Calculates digests of the outputs of a node, so that a replay can compare them with the recorded ones.
 
 use std::hash::{Hash, Hasher};
 

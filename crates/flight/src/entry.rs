@@ -1,4 +1,4 @@
-//! The content of the frames.
+//! Encodes and decodes the content of the frames.
 
 use std::ops::Range;
 
@@ -16,7 +16,7 @@ use crate::repeated_values::{self, WrittenValues};
 pub enum Values {
     #[default]
     Whole,
-    /// Only a hash of the value, repeated up to the length of the value: see [`redact`](crate::redact).
+    /// A hash of the value, repeated up to the length of the value: see [`redact`](crate::redact).
     Hashes,
 }
 
@@ -34,7 +34,7 @@ pub struct Origin {
 
 /// The start of a boot: everything that the core was given, and the digest of its first outputs.
 #[derive(Clone, Debug)]
-pub struct Birth {
+pub struct BootStart {
     pub config: Config,
     pub boot: Boot,
     pub now: Now,
@@ -59,7 +59,7 @@ pub struct Head {
     /// The times in the segment are relative to this time.
     pub since: Now,
     /// The start of the boot. Only the first segment of a boot contains it.
-    pub birth: Option<Birth>,
+    pub birth: Option<BootStart>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -87,11 +87,11 @@ struct HeadSchema {
     #[prost(uint64, tag = "11")]
     wall_us: u64,
     #[prost(message, optional, tag = "12")]
-    birth: Option<BirthSchema>,
+    birth: Option<BootStartSchema>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-struct BirthSchema {
+struct BootStartSchema {
     #[prost(bytes = "bytes", tag = "1")]
     config: Bytes,
     #[prost(bytes = "bytes", tag = "2")]
@@ -128,7 +128,7 @@ const TIME_BYTES: usize = 10;
 impl Head {
     pub fn encode(&self) -> Vec<u8> {
         let Self { origin, place, first, since, birth } = self;
-        let birth = birth.as_ref().map(|birth| BirthSchema {
+        let birth = birth.as_ref().map(|birth| BootStartSchema {
             config: encode_config(&birth.config).into(),
             boot: encode_boot(&birth.boot).into(),
             digest: birth.digest,
@@ -153,9 +153,9 @@ impl Head {
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let head = HeadSchema::decode(bytes)?;
         let since = Now { monotonic: Instant(head.monotonic_ns), wall: WallTime(head.wall_us) };
-        let birth = |birth: BirthSchema| {
+        let birth = |birth: BootStartSchema| {
             let (config, boot) = (decode_config(birth.config)?, decode_boot(birth.boot)?);
-            Ok::<_, DecodeError>(Birth { config, boot, now: since, digest: birth.digest })
+            Ok::<_, DecodeError>(BootStart { config, boot, now: since, digest: birth.digest })
         };
         let origin = Origin {
             cluster: head.cluster,

@@ -5,7 +5,7 @@ use bytes::Bytes;
 
 /// Every segment begins with these bytes. The last one is the version of the format.
 pub const MAGIC: [u8; 8] = *b"CWFLGHT\x02";
-/// The same in format 1, where frames contain every value whole, and no lengths of values.
+/// The first bytes of a segment in format 1. Its frames contain every value whole, and no lengths of values.
 pub const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
 
 /// The size of the length and the checksum at the beginning of a frame.
@@ -51,7 +51,7 @@ fn checksum(len: [u8; 4], payload: &[u8]) -> u32 {
 
 /// The result of reading a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Next {
+pub enum FrameOutcome {
     /// A valid frame: its content, and the number of bytes that it takes.
     Frame(Bytes, usize),
     /// The checksum is wrong, or the payload cannot be decompressed. According to its length, the frame takes this many
@@ -64,23 +64,25 @@ pub enum Next {
 }
 
 /// Reads the frame at the beginning of `bytes`.
-pub fn next(bytes: &[u8]) -> Next {
+pub fn next(bytes: &[u8]) -> FrameOutcome {
     if bytes.is_empty() {
-        return Next::End;
+        return FrameOutcome::End;
     }
-    let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else { return Next::Torn };
+    let Some((head, rest)) = bytes.split_first_chunk::<FRAME_HEAD_BYTES>() else { return FrameOutcome::Torn };
     let [l0, l1, l2, l3, c0, c1, c2, c3] = *head;
     let len = [l0, l1, l2, l3];
     let (size, crc) = (u32::from_le_bytes(len) as usize, u32::from_le_bytes([c0, c1, c2, c3]));
-    let Some(payload) = rest.get(..size).filter(|_| size <= PAYLOAD_BYTES_MAX) else { return Next::Torn };
+    let Some(payload) = rest.get(..size).filter(|_| size <= PAYLOAD_BYTES_MAX) else {
+        return FrameOutcome::Torn;
+    };
     let taken = FRAME_HEAD_BYTES + size;
     if crc != checksum(len, payload) {
-        return Next::Damaged(taken);
+        return FrameOutcome::Damaged(taken);
     }
     let size =
         lz4_flex::block::uncompressed_size(payload).ok().filter(|(size, _)| *size <= PAYLOAD_BYTES_MAX);
     match size.and_then(|_| lz4_flex::block::decompress_size_prepended(payload).ok()) {
-        Some(plain) => Next::Frame(plain.into(), taken),
-        None => Next::Damaged(taken),
+        Some(plain) => FrameOutcome::Frame(plain.into(), taken),
+        None => FrameOutcome::Damaged(taken),
     }
 }

@@ -33,7 +33,7 @@ mod replay;
 mod ring;
 mod writer;
 
-pub use entry::{Birth, Entries, Head, Origin, RecordedInput, Values};
+pub use entry::{BootStart, Entries, Head, Origin, RecordedInput, Values};
 pub use read::{Item, Segment, SegmentError};
 pub use recorder::{Gauges, Limits, RecordOutcome, Recorder};
 pub use recording::{BootRecording, FindError, RecordingSet, find};

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cartwheel_wire::DecodeError;
 
 use crate::entry::{Head, RecordedInput, decode_entries};
-use crate::format::{self, FRAME_HEAD_BYTES, MAGIC, MAGIC_1, Next, PAYLOAD_BYTES_MAX};
+use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, PAYLOAD_BYTES_MAX};
 use crate::repeated_values::ReadValues;
 
 /// The reason why a segment cannot be read at all.
@@ -67,17 +67,17 @@ impl Segment {
         let left = self.bytes.len() - self.at;
         let path = self.path.display();
         match format::next(&self.bytes[self.at..]) {
-            Next::End => None,
-            Next::Torn => {
+            FrameOutcome::End => None,
+            FrameOutcome::Torn => {
                 self.at = self.bytes.len();
                 Some(Item::Torn(format!("{path}: its last {left} bytes cannot be read")))
             }
-            Next::Damaged(bytes) => {
+            FrameOutcome::Damaged(bytes) => {
                 let damage = format!("{path}: {bytes} bytes from byte {} on are damaged", self.at);
                 self.at += bytes;
                 Some(Item::Damage(damage))
             }
-            Next::Frame(plain, bytes) => {
+            FrameOutcome::Frame(plain, bytes) => {
                 let begins = self.at;
                 self.at += bytes;
                 let plain = match &mut self.values {
@@ -128,7 +128,7 @@ fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
             SegmentError::Magic { path: path() }
         });
     };
-    let Next::Frame(plain, taken) = format::next(rest) else {
+    let FrameOutcome::Frame(plain, taken) = format::next(rest) else {
         return Err(SegmentError::Head { path: path() });
     };
     let head = Head::decode(plain).map_err(|error| SegmentError::Decode { path: path(), error })?;

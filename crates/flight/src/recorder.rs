@@ -14,7 +14,7 @@ use cartwheel_core::{Input, Output};
 use cartwheel_wire::{input_message, peer_input_message};
 
 use crate::digest::OutputDigest;
-use crate::entry::{Birth, Entries, Origin, Values};
+use crate::entry::{BootStart, Entries, Origin, Values};
 use crate::redact::redact_input;
 use crate::writer::Writer;
 
@@ -68,7 +68,7 @@ pub struct Recorder {
     values: Values,
     digest: OutputDigest,
     batch: Entries,
-    /// `None` while the recorder is being dropped.
+    /// The queue to the recorder's thread. It is `None` while the recorder is being dropped.
     queue: Option<SyncSender<Entries>>,
     writer: Option<JoinHandle<()>>,
     gauges: Arc<Gauges>,
@@ -81,12 +81,12 @@ impl Recorder {
         dir: &Path,
         limits: Limits,
         origin: Origin,
-        birth: Birth,
+        birth: BootStart,
         outputs: (&[Output], Option<Instant>),
     ) -> io::Result<Self> {
         let values = origin.values;
         let mut digest = OutputDigest::default();
-        let birth = Birth { digest: digest.of(outputs.0, outputs.1, values), ..birth };
+        let birth = BootStart { digest: digest.of(outputs.0, outputs.1, values), ..birth };
         let gauges = Arc::new(Gauges { free_min: AtomicU64::new(limits.free_min), ..Gauges::default() });
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
         let (queue, batches) = sync_channel(BATCHES_MAX);

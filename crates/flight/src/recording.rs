@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use cartwheel_core::time::{Now, WallTime};
 
-use crate::entry::{Birth, Origin};
+use crate::entry::{BootStart, Origin};
 use crate::read::read_head;
 use crate::ring::{number_of, segments};
 
@@ -18,7 +18,7 @@ const DEPTH_MAX: usize = 4;
 pub struct BootRecording {
     pub origin: Origin,
     /// The start of the boot. `None`: it has been deleted, and the boot cannot be executed again.
-    pub birth: Option<Birth>,
+    pub birth: Option<BootStart>,
     /// The time at which the remaining recording begins.
     pub since: Now,
     /// The number of the first remaining input.

@@ -21,7 +21,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::format::PAYLOAD_BYTES_MAX;
 use crate::redact::repeat_hash;
 
-/// The size in bytes from which on a value is worth a hash.
+/// The minimum size in bytes of a value that is worth replacing with a hash.
 const VALUE_BYTES_MIN: usize = 256;
 /// The maximum size of the values in a segment that later inputs can refer to, in bytes. A reader keeps them in memory.
 const VALUES_BYTES_MAX: usize = 64 << 20;
@@ -71,9 +71,9 @@ fn values(input: &Input) -> (Option<&Value>, Option<&Siblings>) {
 
 /// Uses the first bytes of a hash as its hash.
 #[derive(Clone, Copy, Debug, Default)]
-struct FirstBytes(u64);
+struct PrefixHasher(u64);
 
-impl Hasher for FirstBytes {
+impl Hasher for PrefixHasher {
     fn write(&mut self, bytes: &[u8]) {
         self.0 = bytes.first_chunk().map_or(0, |bytes| u64::from_le_bytes(*bytes));
     }
@@ -86,7 +86,7 @@ impl Hasher for FirstBytes {
 /// The values that a segment contains, for its writer.
 #[derive(Debug, Default)]
 pub struct WrittenValues {
-    hashes: HashSet<u128, BuildHasherDefault<FirstBytes>>,
+    hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
     bytes: usize,
 }
 

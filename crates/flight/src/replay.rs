@@ -19,7 +19,7 @@ pub struct ReplayStep<'a> {
     pub now: Now,
     /// The input. `None`: the boot has just started.
     pub input: Option<&'a Input>,
-    /// The outputs of the node. Empty if the input is only read, and not executed.
+    /// The outputs of the node. There are none if the input is only read, and not executed.
     pub outputs: &'a [Output],
     /// The node after the input. `None`: the input is only read, and not executed.
     pub node: Option<&'a Node>,
@@ -50,7 +50,8 @@ pub struct Outcome {
     /// The number of the input at which the core panicked, although there was no difference before. The later inputs
     /// were read, but not executed.
     pub panicked: Option<u64>,
-    /// True if the recording ends with the input at which the core panicked: the recorded node has panicked there too.
+    /// This is true if the recording ends with the input at which the core panicked: the recorded node has panicked
+    /// there too.
     pub is_cut_short: bool,
     /// Describes each problem in one line, for example a part that is missing or cannot be read. The inputs after a
     /// missing part were read, but not executed.

@@ -123,13 +123,11 @@ impl Ring {
 
     fn delete(&self, number: u64) -> io::Result<()> {
         match fs::remove_file(self.dir.join(file_name(number))) {
-            // The file was deleted already.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             done => done,
         }
     }
 
-    /// Returns the size of all segments.
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|(_, bytes)| bytes).sum()
     }

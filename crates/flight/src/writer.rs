@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use cartwheel_core::time::Now;
 
-use crate::entry::{Birth, Entries, Head, Origin};
+use crate::entry::{BootStart, Entries, Head, Origin};
 use crate::format::{self, MAGIC};
 use crate::recorder::{BATCH_BYTES, Gauges, Limits};
 use crate::repeated_values::WrittenValues;
@@ -40,7 +40,7 @@ impl Writer {
         dir: &Path,
         limits: Limits,
         origin: Origin,
-        birth: Birth,
+        birth: BootStart,
         gauges: Arc<Gauges>,
     ) -> io::Result<Self> {
         let mut ring = Ring::open(dir, limits)?;

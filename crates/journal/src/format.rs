@@ -27,7 +27,7 @@ pub struct SegmentHeader {
     pub synced: u64,
     /// The start value for the checksums of all frames in the segment.
     pub salt: u32,
-    /// True if the store has handled all losses in earlier segments.
+    /// This is true if the store has handled all losses in earlier segments.
     pub losses_known: bool,
 }
 

@@ -29,7 +29,7 @@ pub struct Journal<F> {
     state: State,
     /// The number of the current segment, which receives new batches.
     segment: u64,
-    /// The name of the current segment's file. Empty until this run has started a segment.
+    /// The name of the current segment's file. It is empty until this run has started a segment.
     file_name: String,
     header: SegmentHeader,
     /// The oldest segment that is still needed.

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Boot, Input, Output};
-use cartwheel_flight::{Birth, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
+use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values, default_bytes_max};
 use serde::{Deserialize, Serialize};
 
 use crate::config::{FlightValues, Settings};
@@ -53,7 +53,7 @@ impl Flight {
         };
         // `flush_if_due` sets the free space that the store needs.
         let limits = Limits { bytes_max, free_min: settings.file.disk_reserve_bytes };
-        let birth = Birth { config: settings.core.clone(), boot, now, digest: 0 };
+        let birth = BootStart { config: settings.core.clone(), boot, now, digest: 0 };
         let recorder = Recorder::begin(&dir, limits, origin, birth, outputs)
             .inspect_err(|error| tracing::warn!(dir = %dir.display(), %error, "no flight recorder"))
             .ok();

@@ -32,11 +32,11 @@ const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backup {
     pub records: u64,
-    /// The bytes of their records, and of the indexes.
+    /// The size of the records and of the indexes, in bytes.
     pub bytes: u64,
 }
 
-/// After an error, the incomplete copy has been removed.
+/// The reason why a backup has failed. The incomplete copy has been removed.
 #[derive(Debug, Error)]
 pub enum BackupError {
     #[error("{} is there already", path.display())]

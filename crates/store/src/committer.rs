@@ -48,7 +48,8 @@ pub struct Committer {
 }
 
 struct UnsyncedCommit {
-    /// False if the commit changed nothing. All records that it read are then already durable, and no sync is needed.
+    /// This is false if the commit changed nothing. All records that it read are then already durable, and no sync is
+    /// needed.
     changed: bool,
     /// The last ticket that waits for the sync.
     through: Option<Ticket>,
@@ -151,9 +152,9 @@ impl Committer {
         (self.completions)(updates.iter().map(|update| failed_update(update.ticket)).collect());
     }
 
-    /// After a failed commit, the store cannot know whether the next start will find the commit. This boot must
-    /// therefore stop: it could issue the dots of that commit a second time. Everything that was applied before this
-    /// commit is already synced.
+    /// Stops this boot after a failed commit. The store cannot know whether the next start will find the commit, so
+    /// this boot could issue the dots of that commit a second time. Everything that was applied before this commit is
+    /// already synced.
     fn commit_failed(&self, updates: &[QueuedUpdate], error: &EngineError) {
         tracing::error!(%error, updates = updates.len(), "a commit failed; the store refuses everything from now on");
         if error.is_damage() {

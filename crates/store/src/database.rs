@@ -25,7 +25,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGua
 use cartwheel_journal::{DamageReport, Journal};
 use lsm_tree::{AbstractTree, Slice, Tree};
 
-use self::background::{Tasks, Upkeep};
+use self::background::{BackgroundThreads, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
 pub use self::error::EngineError;
 use self::files::Directory;
@@ -65,14 +65,14 @@ impl Keyspace {
 /// A running database: see the [module](self). Dropping it leaves the same state as a crash: everything that is not in
 /// the tables is in the journal.
 pub struct Database {
-    shared: Arc<Shared>,
-    _upkeep: Upkeep,
+    shared: Arc<DatabaseState>,
+    _upkeep: BackgroundThreads,
 }
 
-struct Shared {
+struct DatabaseState {
     path: PathBuf,
     trees: [Tree; KEYSPACES.len()],
-    /// Locked during each write. It must be locked before all other locks.
+    /// The journal, which is locked during each write. It must be locked before all other locks.
     journal: Mutex<Journal<Directory>>,
     view: RwLock<View>,
     snapshots: Arc<ActiveSnapshots>,
@@ -176,7 +176,7 @@ impl Database {
         recent: Generation,
     ) -> Result<Self, EngineError> {
         let tables = trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(DatabaseState {
             path: path.to_owned(),
             trees,
             journal: Mutex::new(journal),
@@ -186,7 +186,7 @@ impl Database {
             memory_max: AtomicU64::new(u64::MAX),
             tasks: Tasks::default(),
         });
-        let upkeep = Upkeep::start(&shared)?;
+        let upkeep = BackgroundThreads::start(&shared)?;
         Ok(Self { shared, _upkeep: upkeep })
     }
 
@@ -207,7 +207,7 @@ impl Database {
         }
     }
 
-    /// Limits the memory of a generation and the size of each table. For tests.
+    /// Limits the memory of a generation and the size of each table, so that tests with little data have tables.
     pub fn set_memory_max(&self, bytes: u64) {
         self.shared.memory_max.store(bytes, Ordering::Relaxed);
     }
@@ -277,7 +277,7 @@ impl Database {
         self.shared.wait_for_flush();
     }
 
-    /// Later starts do not report the losses again, because the caller has handled them.
+    /// Records that the caller has handled the losses, so that later starts do not report them again.
     pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
         Ok(lock(&self.shared.journal).acknowledge_losses()?)
     }
@@ -298,7 +298,7 @@ impl Database {
     }
 }
 
-impl Shared {
+impl DatabaseState {
     fn mark_suspect(&self) {
         if let Err(error) = fs::write(self.path.join(SUSPECT), []) {
             tracing::error!(%error, "the next start will not know that something is damaged");

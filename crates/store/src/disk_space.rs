@@ -44,7 +44,7 @@ impl DiskSpace {
         self.reserve.store(bytes, Ordering::Relaxed);
     }
 
-    /// The number of bytes to keep free.
+    /// Returns the number of bytes to keep free.
     pub fn reserve(&self) -> u64 {
         self.reserve.load(Ordering::Relaxed)
     }
@@ -55,7 +55,7 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
-    /// Returns `u64::MAX` if the operating system does not report the size.
+    /// Returns the size of the disk, or `u64::MAX` if the operating system does not report it.
     pub fn disk_bytes(&self) -> u64 {
         rustix::fs::statvfs(&self.dir).map_or(u64::MAX, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
     }

@@ -69,11 +69,11 @@ pub struct Engine {
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
-    /// Set as soon as the ring is known.
+    /// The hash trees. They are set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
     pub faults: Faults,
-    /// The last field, so that the directory is released only after the database is closed.
+    /// This is the last field, so that the directory is released only after the database is closed.
     _lock: DirectoryLock,
 }
 
@@ -85,7 +85,7 @@ pub struct RecordChange {
     /// The stored record is damaged, and the batch replaces it.
     pub is_damaged: bool,
     pub now: Option<Record>,
-    /// `now` in the format of the disk. Set as soon as an update has changed the record.
+    /// `now` in the format of the disk. It is set as soon as an update has changed the record.
     pub encoded: Option<Bytes>,
 }
 
@@ -183,7 +183,7 @@ impl Engine {
         Ok((identity, StoreId(self.meta_number(STORE)?)))
     }
 
-    /// Also writes the number of commits, which can be missing after the journal has lost batches.
+    /// Writes the owner durably, with the number of commits, which can be missing after the journal has lost batches.
     pub fn set_owner(&self, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
         let mut batch = owner_entries(identity, store);
         batch.insert(Keyspace::Meta, COMMITS, self.commits().to_be_bytes());
@@ -227,7 +227,7 @@ impl Engine {
         })
     }
 
-    /// Counted since the engine was created.
+    /// Returns the number of commits since the engine was created.
     pub fn commits(&self) -> u64 {
         self.commits.load(Ordering::SeqCst)
     }
@@ -281,8 +281,8 @@ impl Engine {
         Ok(record)
     }
 
-    /// Like [`read`](Self::read), for an update of the record. The commit of the update adds the new record to the cache,
-    /// so this does not add the old one.
+    /// Returns the record of `key` for an update. Unlike [`read`](Self::read), this does not add the record to the
+    /// cache, because the commit of the update adds the new one.
     pub fn read_for_update(&self, key: &Key, disk_key: &[u8]) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;
         match self.recent.get(key) {

@@ -89,9 +89,9 @@ impl OpenedStore {
         Ok(handle)
     }
 
-    /// Like [`start`](Self::start), but for a machine without threads: the caller runs the workers, one step after
-    /// another. It must do so at the latest when the store calls `wake`. The store calls `wake` from within
-    /// [`StoreHandle::submit`], so `wake` should only pass the call on.
+    /// Starts the store on a machine without threads. Unlike after [`start`](Self::start), the caller runs the workers,
+    /// one step after another. It must do so at the latest when the store calls `wake`. The store calls `wake` from
+    /// within [`StoreHandle::submit`], so `wake` should only pass the call on.
     pub fn start_stepped(
         self,
         partitions: u32,

@@ -42,7 +42,7 @@ impl DirectoryLock {
                 Ok(()) if is_at(&file, &path).map_err(OpenError::io("read", &path))? => {
                     return Ok(Self { _file: file });
                 }
-                // The other process has put its directory aside, and this is the lock of that one.
+                // The other process has put its directory aside, and this lock file has moved with that directory.
                 Ok(()) => {}
                 Err(TryLockError::WouldBlock) if Instant::now() < end => thread::sleep(RETRY_INTERVAL),
                 Err(TryLockError::WouldBlock) => return Err(OpenError::InUse { path: dir.to_owned() }),

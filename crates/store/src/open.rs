@@ -27,7 +27,7 @@ const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub enum Store {}
 
-/// The new boot number of the directory is already durable.
+/// A store whose workers have not started yet. The new boot number of its directory is already durable.
 pub struct OpenedStore {
     /// A directory that has lost data gets a new id.
     pub store: StoreId,
@@ -37,7 +37,7 @@ pub struct OpenedStore {
     pub continuous_since: u64,
     /// The totals of the hints that the store has for each home.
     pub hint_totals: Vec<(NodeId, HintTotal)>,
-    /// The last cluster state that was saved. `None` on a new disk, and after a loss of data.
+    /// The last cluster state that was saved. It is `None` on a new disk, and after a loss of data.
     pub cluster: Option<Cluster>,
     pub(crate) engine: Arc<Engine>,
     pub(crate) boot: BootFile,
@@ -53,8 +53,8 @@ impl Store {
         Self::open_indexed(dir, identity, Indexing::default())
     }
 
-    /// Like [`open`](Self::open), with secondary indexes. If another indexer built the existing index, or if there is
-    /// none, the store builds the index again.
+    /// Opens the store as [`open`](Self::open) does, and adds secondary indexes. If another indexer built the existing
+    /// index, or if there is none, the store builds the index again.
     pub fn open_indexed(
         dir: &Path,
         identity: &Identity,
@@ -139,7 +139,7 @@ impl OpenedStore {
         self.engine.db.disk_space().keep_free(bytes);
     }
 
-    /// Changes the entries of one keyspace, and leaves the other keyspaces unchanged. For tests.
+    /// Lets a test change the entries of one keyspace. The other keyspaces stay unchanged.
     #[doc(hidden)]
     pub fn tamper(&self, keyspace: &str, change: impl FnOnce(&mut BTreeMap<Vec<u8>, Vec<u8>>)) {
         self.engine.tamper(keyspace, change);

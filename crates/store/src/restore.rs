@@ -18,7 +18,7 @@ use crate::open::Store;
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
 
-/// After an error, the data directory contains nothing new.
+/// The reason why a restore has failed. The data directory contains nothing new.
 #[derive(Debug, Error)]
 pub enum RestoreError {
     #[error("{}: no backup: it has no identity", path.display())]

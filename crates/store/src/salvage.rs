@@ -84,7 +84,7 @@ pub fn make_copy(dir: &Path, identity: &Identity) -> Result<(u64, u64), OpenErro
         Ok(copied)
     };
     copy().inspect_err(|_| {
-        // Usually there was too little space for the copy, and its part would leave none to other programs.
+        // Usually there was too little space for the copy. The incomplete copy would leave none for other programs.
         if let Err(error) = remove_directory(&fresh) {
             tracing::warn!(path = %fresh.display(), %error, "the incomplete copy cannot be removed");
         }

@@ -102,7 +102,7 @@ impl Trees {
         tree.map(|tree| tree.hashes.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
     }
 
-    /// The builder has read the whole snapshot.
+    /// Marks the tree of `partition` as complete, after the builder has read the whole snapshot.
     pub fn complete(&self, partition: Partition) {
         let mut state = lock(&self.state);
         if state.trees.contains_key(&partition) {

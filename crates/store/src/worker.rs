@@ -27,7 +27,7 @@ pub enum Job {
 
 /// Tells whether a worker waits for new jobs when its queue is empty.
 #[derive(Clone, Copy)]
-enum WhenIdle {
+enum IdlePolicy {
     Wait,
     Return,
 }
@@ -44,11 +44,11 @@ impl WorkerState {
     pub fn run(mut self) {
         let _guard =
             PanicGuard { engine: Arc::clone(&self.engine), completions: Arc::clone(&self.completions) };
-        while self.step(WhenIdle::Wait) != Step::Ended {}
+        while self.step(IdlePolicy::Wait) != Step::Ended {}
     }
 
     /// Executes one step of the queued work.
-    fn step(&mut self, when_idle: WhenIdle) -> Step {
+    fn step(&mut self, when_idle: IdlePolicy) -> Step {
         let Self { engine, completions, job, .. } = self;
         match job {
             Job::Commit(committer, updates) => {
@@ -65,7 +65,7 @@ impl WorkerState {
                 reader::execute_batch(engine, completions, first, requests);
             }),
             Job::Scan(builder, requests) => {
-                let when_idle = if builder.is_idle { when_idle } else { WhenIdle::Return };
+                let when_idle = if builder.is_idle { when_idle } else { IdlePolicy::Return };
                 let step = Step::run(requests, when_idle, |first| {
                     reader::execute_batch(engine, completions, first, requests);
                 });
@@ -101,10 +101,10 @@ pub enum Step {
 
 impl Step {
     /// Does `work` with the next request in `queue`.
-    fn run<T>(queue: &Receiver<T>, when_idle: WhenIdle, work: impl FnOnce(T)) -> Self {
+    fn run<T>(queue: &Receiver<T>, when_idle: IdlePolicy, work: impl FnOnce(T)) -> Self {
         let next = match when_idle {
-            WhenIdle::Wait => queue.recv().map_err(|_| TryRecvError::Disconnected),
-            WhenIdle::Return => queue.try_recv(),
+            IdlePolicy::Wait => queue.recv().map_err(|_| TryRecvError::Disconnected),
+            IdlePolicy::Return => queue.try_recv(),
         };
         match next {
             Ok(first) => {
@@ -130,14 +130,14 @@ impl Worker {
     /// Executes one step of the queued work: a commit, the sync after a commit, or a few reads.
     #[must_use]
     pub fn step(&self) -> Step {
-        lock(&self.0).as_mut().map_or(Step::Ended, |state| state.step(WhenIdle::Return))
+        lock(&self.0).as_mut().map_or(Step::Ended, |state| state.step(IdlePolicy::Return))
     }
 
     /// Executes all queued work, and releases the store.
     pub(crate) fn finish(&self) {
         let state = lock(&self.0).take();
         if let Some(mut state) = state {
-            while state.step(WhenIdle::Return) == Step::Done {}
+            while state.step(IdlePolicy::Return) == Step::Done {}
         }
     }
 }

@@ -193,7 +193,7 @@ fn other_files_are_reported_as_no_recording() {
 fn the_start_of_a_boot_is_read_as_it_was_written() {
     fn holds(config: AnyConfig, boot: AnyBoot, digest: u32) -> bool {
         let origin = origin(0, boot.0.store, boot.0.number, Values::Hashes);
-        let birth = cartwheel_flight::Birth { config: config.0, boot: boot.0, now: since(), digest };
+        let birth = cartwheel_flight::BootStart { config: config.0, boot: boot.0, now: since(), digest };
         let head = Head { origin, place: 3, first: FIRST, since: since(), birth: Some(birth) };
         let read = Head::decode(head.encode().into()).expect("what was written");
         format!("{read:?}") == format!("{head:?}")

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 
 use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_flight::{Birth, Limits, Origin, RecordOutcome, Recorder, Values};
+use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
 use cartwheel_sim::{NodeEvent, Scenario, run_heard};
 use tempfile::TempDir;
 
@@ -48,7 +48,7 @@ pub fn record_simulation(
             // Dropping the recorder of the previous boot writes its remaining inputs.
             recorders.remove(&node);
             let origin = origin(node, boot.store, boot.number, values);
-            let birth = Birth { config: config.clone(), boot: boot.clone(), now, digest: 0 };
+            let birth = BootStart { config: config.clone(), boot: boot.clone(), now, digest: 0 };
             let recorder =
                 Recorder::begin(&node_directory(&dir, node), limits, origin, birth, (outputs, next));
             recorders.insert(node, (recorder.expect("a recorder"), 0));

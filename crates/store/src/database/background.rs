@@ -20,7 +20,7 @@ use lsm_tree::{AbstractTree, Slice, Tree};
 
 use super::memory::Generation;
 use super::tables::{DROP_OLD_VERSIONS, TableSpan, Tables, add_tables, current};
-use super::{EngineError, KEYSPACES, Keyspace, Shared};
+use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
 /// The writer waits while this many generations wait for their flush.
@@ -29,7 +29,8 @@ const FROZEN_MAX: usize = 2;
 const RUNS_WITHOUT_PAUSE: usize = 10;
 /// The writer waits while the tables of this many flushes are not merged yet. Each read looks into all of them.
 const RUNS_MAX: usize = 64;
-/// The same limit while there is too little free space. The merge of more tables would need more of it.
+/// The limit that replaces [`RUNS_MAX`] while there is too little free space. A merge of more tables would need more
+/// space.
 const RUNS_MAX_WITHOUT_ROOM: usize = 20;
 /// The maximum memory of a generation that cannot be frozen because there is too little free space, in bytes.
 const MEMORY_MAX: u64 = 128 << 20;
@@ -45,9 +46,9 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// These limits depend on the disk: a small disk has no space for merges of large tables.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The memory of a generation.
+    /// The memory at which a generation is frozen.
     memory_bytes: u64,
-    /// The journal of a generation. Small batches take more space there than in memory.
+    /// The size of the journal at which a generation is frozen. Small batches take more space there than in memory.
     journal_bytes: u64,
     pub table_bytes: u64,
     /// The tables of this many flushes are merged together.
@@ -73,10 +74,10 @@ pub struct Tasks {
     changed: Condvar,
     /// The number of bytes that the largest of the next merges may write.
     merge_bytes: AtomicU64,
-    /// Table files that failed flushes and merges have left behind. Locked while a flush creates tables that are in no
-    /// list yet.
+    /// Table files that failed flushes and merges have left behind. A flush holds this lock while it creates tables
+    /// that are in no list yet.
     leftovers: Mutex<Vec<LeftoverTables>>,
-    /// Locked while the view gets new tables.
+    /// A thread holds this lock while it gives the view new tables.
     publishing: Mutex<()>,
 }
 
@@ -93,7 +94,7 @@ struct State {
     merges_are_due: bool,
     is_merging: bool,
     last_reclaim: Option<Instant>,
-    /// The writer must not begin the next batch before, unless the merges are done earlier.
+    /// The writer must not begin the next batch before this time, unless the merges are done earlier.
     next_batch_at: Option<Instant>,
     /// There is too little free space for the next flush, or for the next merge. The thread tries again later. Until
     /// then, the journal contains everything.
@@ -134,16 +135,19 @@ impl Tasks {
     }
 }
 
-/// Dropping this ends the threads.
-pub struct Upkeep {
-    shared: Arc<Shared>,
+/// Owns the threads that flush and merge. Dropping it ends them.
+pub struct BackgroundThreads {
+    shared: Arc<DatabaseState>,
     threads: Vec<JoinHandle<()>>,
 }
 
-impl Upkeep {
-    pub fn start(shared: &Arc<Shared>) -> Result<Self, EngineError> {
+impl BackgroundThreads {
+    pub fn start(shared: &Arc<DatabaseState>) -> Result<Self, EngineError> {
         let mut upkeep = Self { shared: Arc::clone(shared), threads: Vec::new() };
-        let jobs = [("store-flush", Shared::flush_all as fn(&Shared)), ("store-merge", Shared::merge_all)];
+        let jobs = [
+            ("store-flush", DatabaseState::flush_all as fn(&DatabaseState)),
+            ("store-merge", DatabaseState::merge_all),
+        ];
         for (name, job) in jobs {
             let shared = Arc::clone(shared);
             upkeep.threads.push(thread::Builder::new().name(name.into()).spawn(move || job(&shared))?);
@@ -152,7 +156,7 @@ impl Upkeep {
     }
 }
 
-impl Drop for Upkeep {
+impl Drop for BackgroundThreads {
     fn drop(&mut self) {
         self.shared.tasks.change(|state| state.is_closing = true);
         for thread in self.threads.drain(..) {
@@ -163,7 +167,7 @@ impl Drop for Upkeep {
     }
 }
 
-impl Shared {
+impl DatabaseState {
     pub fn limits(&self) -> Limits {
         let (limits, memory_max) =
             (Limits::of_disk(self.disk_space.disk_bytes()), self.memory_max.load(Ordering::Relaxed));
@@ -569,10 +573,10 @@ mod tests {
         shared.tasks.change(|state| (state.is_closing, state.is_merging) = (false, true));
         let flusher = Arc::clone(&shared);
         let threads = vec![thread::spawn(move || flusher.flush_all())];
-        (dir, Database { _upkeep: Upkeep { shared: Arc::clone(&shared), threads }, shared })
+        (dir, Database { _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads }, shared })
     }
 
-    /// Otherwise, the new tables could grow so large that no merge has enough space, and the disk would stay full for ever.
+    /// Without this space, the new tables could grow too large to be merged, and the disk would stay full for ever.
     #[test]
     fn space_is_kept_free_for_the_merge_of_all_new_tables() {
         let (_dir, db) = create_database_that_merges();

@@ -44,7 +44,7 @@ impl Batch {
         Self { changes: Vec::with_capacity(changes), bytes: 0 }
     }
 
-    /// Panics if the key is empty or longer than [`KEY_BYTES_MAX`]. This also applies to `remove` and `push`.
+    /// Sets `key` to `value`. Like `remove` and `push`, it panics if the key is empty or longer than [`KEY_BYTES_MAX`].
     pub fn insert(&mut self, keyspace: Keyspace, key: impl Into<Slice>, value: impl Into<Slice>) {
         self.push(Change { keyspace, key: key.into(), value: Some(value.into()) });
     }

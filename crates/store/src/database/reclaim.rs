@@ -11,12 +11,12 @@ use lsm_tree::compaction::{Leveled, PullDown};
 use lsm_tree::{AbstractTree, Slice};
 
 use super::tables::{DROP_OLD_VERSIONS, TableSpan};
-use super::{EngineError, Keyspace, Shared};
+use super::{DatabaseState, EngineError, Keyspace};
 
 /// Everything above the last level is divided into this many tables.
 const PARTS: u8 = 64;
 
-impl Shared {
+impl DatabaseState {
     /// Merges all tables of `keyspace` into the last level, as far as the free space allows it.
     pub fn merge_into_last_level(&self, keyspace: Keyspace) -> Result<(), EngineError> {
         self.merge_in_pieces(keyspace)?;
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    /// Otherwise, a disk that is full of deleted values would stay full.
+    /// If these values stayed, a disk that is full of deleted values would stay full.
     #[test]
     fn updates_that_span_all_keys_free_the_earlier_values() {
         const KEYS: u64 = 2_000;

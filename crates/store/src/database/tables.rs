@@ -34,7 +34,7 @@ pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 pub type TableEntries = Box<dyn Iterator<Item = lsm_tree::Result<(Slice, Slice)>> + Send>;
 
-type Get = dyn Fn(&[u8]) -> lsm_tree::Result<Option<Slice>> + Send + Sync;
+type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<Slice>> + Send + Sync;
 
 /// The caches that the trees of all keyspaces share.
 pub struct Caches {
@@ -52,7 +52,7 @@ impl Default for Caches {
 }
 
 impl Caches {
-    /// Returns an error if a part of the tree is missing, so that it is not treated as an empty one.
+    /// Opens a tree. Returns an error if a part of it is missing, so that it is not treated as an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
         check_version(path)?;
         // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that
@@ -127,7 +127,7 @@ pub fn check_tables(tree: &Tree) -> Result<(), EngineError> {
 /// The tables of a keyspace at one point in time. Their files stay on the disk as long as this value exists.
 pub struct Tables {
     // The type of a version is private to `lsm-tree`, so only a closure can hold it.
-    get: Box<Get>,
+    get: Box<Lookup>,
     range: Box<dyn Fn(KeyRange) -> TableEntries + Send + Sync>,
 }
 

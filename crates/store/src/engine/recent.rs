@@ -38,7 +38,7 @@ struct Weight;
 impl Weighter<Key, Record> for Weight {
     fn weight(&self, key: &Key, record: &Record) -> u64 {
         let value = |version: &Version| match &version.value {
-            // The allocator rounds up.
+            // The allocator rounds sizes up.
             Value::Data(data) => data.len() as u64 * 5 / 4,
             Value::Tombstone => 0,
             Value::DataType(value) => value.value_bytes() * DATA_TYPE_FACTOR,

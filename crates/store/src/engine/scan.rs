@@ -162,7 +162,7 @@ impl Engine {
         Ok(occupied)
     }
 
-    /// Reads the whole store.
+    /// Reads the whole store, and returns the statistics of each partition in order.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         let partitions = self.trees.get().ok_or(StorageError::Failed)?.partitions;
         (0..partitions).map(|partition| self.stats(Partition(partition))).collect()

@@ -24,7 +24,7 @@ fn a_write_survives_clean_and_unclean_stops() {
     assert!(store.read(&key("bob")).expect("readable").is_empty(), "nothing was ever written there");
 }
 
-/// Point 1 of the storage contract. The test needs many rounds, because the threads race.
+/// Checks point 1 of the storage contract. The test needs many rounds, because the threads race.
 #[test]
 fn a_read_sees_every_completed_update() {
     let dir = TempDir::new().expect("a directory");
@@ -50,7 +50,7 @@ fn a_read_sees_every_completed_update() {
     }
 }
 
-/// Points 2 and 3 of the storage contract.
+/// Checks points 2 and 3 of the storage contract.
 #[test]
 fn each_update_completes_once_and_synced_tickets_rise_to_the_last() {
     let dir = TempDir::new().expect("a directory");

@@ -101,7 +101,7 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
     assert!(store.keys_with_hint_for(NodeId(u64::MAX)).is_empty());
 }
 
-/// Hint delivery sends no more than that at once, and would read the rest again.
+/// Hint delivery sends at most `HINT_PAGE_BYTES_MAX` bytes at once, and would read the rest again.
 #[test]
 fn a_scan_ends_when_it_has_read_enough_bytes() {
     let dir = TempDir::new().expect("a directory");

@@ -14,7 +14,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Policy, Siblings, Value};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 
-/// Far longer than a working store needs.
+/// A working store needs far less time than this.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of partitions in the ring.
@@ -201,7 +201,6 @@ impl TestStore {
         }
     }
 
-    /// Stops the store cleanly.
     pub fn close(self) {
         self.handle.close().expect("a clean stop");
     }

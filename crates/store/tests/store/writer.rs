@@ -48,7 +48,7 @@ pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
     command
 }
 
-/// The program itself. Without the environment variable, it does nothing.
+/// Runs the program that writes. Without the environment variable, it does nothing.
 #[test]
 fn writes_until_it_is_killed() {
     if let Some(dir) = std::env::var_os(DIRECTORY) {
@@ -60,7 +60,7 @@ fn writes_until_it_is_killed() {
 /// Everything that the program has reported.
 #[derive(Clone, Debug, Default)]
 pub struct Promises {
-    /// The current boot.
+    /// The number of the current boot.
     boot: u64,
     /// The store id, as soon as it was reported.
     store: Option<u64>,

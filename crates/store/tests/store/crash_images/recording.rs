@@ -18,7 +18,7 @@ const CALLS: &str = "trace=openat,open,creat,lseek,write,writev,pwrite64,pwritev
 
 enum Event {
     Changed(Change),
-    /// A sync of this file or directory. All its changes are durable that came before the event with this index.
+    /// A sync of this file or directory. It makes all its changes before the event with this index durable.
     Synced(Node, usize),
     /// A sync of this file has failed. If a later one succeeds, it does not write the earlier changes again.
     SyncFailed(Node, usize),
@@ -37,7 +37,7 @@ enum Fate {
     Lost,
 }
 
-/// See the [module](self).
+/// The initial state of a directory, and the sequence of a program's changes, syncs and reports.
 pub struct Recording {
     before: Disk,
     /// The content that running programs see.
@@ -62,9 +62,9 @@ impl Recording {
         recording
     }
 
-    /// Runs the program once more on the same directory. The end of the first run was like `kill -9`: the next one finds all
-    /// its changes, but a power cut can still undo those that were not synced. Returns false if the recorded changes are not
-    /// all: the end has interrupted a system call.
+    /// Runs the program once more on the same directory. The end of the first run was like `kill -9`: the next run
+    /// finds all its changes, but a power cut can still undo those that were not synced. Returns false if some changes
+    /// were not recorded, because the end has interrupted a system call.
     pub fn run_again(&mut self, dir: &Path, last: u64, faults: Option<&str>) -> bool {
         let is_complete = self.now.files() == Disk::read(dir).files();
         if is_complete {
