@@ -10,7 +10,7 @@ use crate::client_api::ClientApi;
 use crate::connection_limiter::{ConnectionPermit, EVICTED};
 use crate::security::Origin;
 use crate::stop::StopSignal;
-use crate::tls::{Duplex, Stream, Transport, describe_io_error};
+use crate::tls::{ByteStream, Stream, Transport, describe_io_error};
 use crate::write_timeout::WriteTimeout;
 
 pub(crate) struct ClientConnection {
@@ -47,7 +47,7 @@ impl ClientConnection {
     pub async fn start_tls(
         &mut self,
         tls: &Transport,
-        stream: impl Duplex + 'static,
+        stream: impl ByteStream + 'static,
     ) -> Result<Stream, ConnectionEnd> {
         let result = tokio::select! {
             () = self.stop.wait() => return Err(ConnectionEnd::Closed),

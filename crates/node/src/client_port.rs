@@ -85,7 +85,7 @@ struct Queue {
     /// Only one connection at a time makes the limiter close another one. Otherwise, many new connections could close all
     /// idle ones at once.
     turn: Mutex<()>,
-    /// True if the node can read the first request of a waiting connection. TLS would hide it.
+    /// This is true if the node can read the first request of a waiting connection. TLS would hide it.
     has_probes: bool,
     /// Limits the additional connections that only ask for `/health` or `/ready`. Without them, an overloaded node would
     /// seem to be dead, and its supervisor would kill it.
@@ -93,7 +93,7 @@ struct Queue {
 }
 
 impl Queue {
-    /// Returns `None` if the node stops first.
+    /// Waits for a permit for the connection. Returns `None` if the node stops first.
     async fn wait(&self, stream: &mut TcpStream, mut stop: StopSignal) -> Option<ConnectionPermit> {
         let permit = async {
             let _turn = self.turn.lock().await;

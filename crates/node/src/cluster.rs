@@ -36,15 +36,15 @@ pub struct RingReport {
     pub epoch: u64,
     /// A hash of the ring's content, in hexadecimal.
     pub fingerprint: String,
-    /// `settled`, `copying` or `switching`.
+    /// The phase of the ring change: `settled`, `copying` or `switching`.
     pub phase: String,
     pub n: u8,
     /// The owner of each partition, in order.
     pub owners: Vec<String>,
     /// The owners after the current ring change.
     pub next_owners: Option<Vec<String>>,
-    /// The homes of each partition, from which clients read. The first one is the owner. Empty in the reports of earlier
-    /// releases.
+    /// The homes of each partition, from which clients read. The first one is the owner. The list is empty in the
+    /// reports of earlier releases.
     #[serde(default)]
     pub homes: Vec<Vec<String>>,
 }
@@ -59,11 +59,11 @@ pub struct MemberReport {
     pub http: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub https: Option<String>,
-    /// `joining`, `member`, `leaving`, `left` or `removed`.
+    /// One of `joining`, `member`, `leaving`, `left` and `removed`.
     pub status: String,
     /// The share of the ring that the member should own, relative to the weights of the others.
     pub weight: u16,
-    /// The zone. Members of one zone can fail together.
+    /// Members of one zone can fail together.
     pub zone: String,
     /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or `-` if it is
     /// not an active member.
@@ -72,7 +72,7 @@ pub struct MemberReport {
     pub owns: usize,
     /// The number of partitions that the member will own after the current ring change.
     pub owns_next: usize,
-    /// True if the member is known to have saved the current state of the ring.
+    /// This is true if the member is known to have saved the current state of the ring.
     pub knows_ring: bool,
     /// The progress of this member as a new home that fetches partitions, in the current ring change.
     pub transfers: TransferReport,
@@ -90,16 +90,16 @@ pub struct TransferReport {
 pub struct ChangeReport {
     pub node: String,
     pub change: ChangeKind,
-    /// For `join` and `set`: the weight. The default is 1 for `join`, and the present weight for `set`.
+    /// The weight that `join` or `set` assigns. The default is 1 for `join`, and the present weight for `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub weight: Option<u16>,
-    /// For `join` and `set`: the zone. The default is no zone for `join`, and the present zone for `set`.
+    /// The zone that `join` or `set` assigns. The default is no zone for `join`, and the present zone for `set`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// For `replace`: the name of the new node.
+    /// The name of the new node in a `replace`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub with: Option<String>,
-    /// For `replace`: the replaced member is dead, so the new node fetches the data from the other homes.
+    /// The member in a `replace` is dead, so the new node fetches the data from the other homes.
     #[serde(default)]
     pub dead: bool,
 }

@@ -153,7 +153,7 @@ fn default_n() -> u8 {
     3
 }
 
-/// The default of a numeric setting.
+/// Returns the default of a numeric setting.
 fn number<const DEFAULT: u32, T: From<u32>>() -> T {
     DEFAULT.into()
 }
@@ -254,12 +254,12 @@ impl ConfigFile {
         Self { cluster, node, members, ..file }
     }
 
-    /// The settings that can never change after the founding of a cluster.
+    /// Describes the settings that can never change after the founding of a cluster.
     pub(crate) fn shape_text(&self) -> String {
         format!("{} partitions, n = {}", self.partitions, self.n)
     }
 
-    /// If this node is no founder, it is a new node that has to join.
+    /// Returns true if the configuration lists this node as a member. Otherwise, it is a new node that has to join.
     pub fn is_founder(&self) -> bool {
         self.members.iter().any(|member| member.name == self.node)
     }

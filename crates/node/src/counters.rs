@@ -109,7 +109,7 @@ impl Counters {
 #[derive(Debug, Default)]
 pub(crate) struct CounterHistory {
     pub total: Counters,
-    /// The same as `total.storage_failures`, but it outlives this value: a node stops when its store fails.
+    /// A copy of `total.storage_failures` that outlives this value, because a node stops when its store fails.
     storage_failures: Arc<AtomicU64>,
     /// The beginning of each step of the last minute, and the counters at that time, oldest first. A step begins when
     /// something is counted.

@@ -121,7 +121,7 @@ async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future
     }
 }
 
-/// The future is boxed, so that callers of [`serve_unavailable`] do not compile an HTTP server.
+/// Answers one client. The future is boxed, so that callers of [`serve_unavailable`] do not compile an HTTP server.
 fn answer(stream: TcpStream, pages: Pages) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     Box::pin(answer_once(stream, pages))
 }

@@ -30,7 +30,8 @@ pub(crate) struct Flight {
 }
 
 impl Flight {
-    /// `outputs` are the first outputs of the core, and the time at which it wants to be called next.
+    /// Starts to record a boot. `outputs` are the first outputs of the core, and the time at which it wants to be
+    /// called next.
     pub fn begin(settings: &Settings, boot: Boot, now: Now, outputs: (&[Output], Option<Instant>)) -> Self {
         let (has_logged_drops, has_logged_failure) = (false, false);
         let dir = settings.file.data.join(DIRECTORY);

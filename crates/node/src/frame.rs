@@ -93,7 +93,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.payload_max = payload_max;
     }
 
-    /// Returns the next payload, or `None` if the other side closed the connection between two frames. Cancel-safe.
+    /// Returns the next payload, or `None` if the other side closed the connection between two frames. This is
+    /// cancel-safe.
     pub async fn next(&mut self) -> Result<Option<Bytes>, FrameError> {
         loop {
             if let Some(payload) = take(&mut self.buffer, self.payload_max)? {
@@ -108,7 +109,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Reads exactly `N` bytes that are not part of a frame. Cancel-safe.
+    /// Reads exactly `N` bytes that are not part of a frame. This is cancel-safe.
     pub async fn raw<const N: usize>(&mut self) -> Result<[u8; N], FrameError> {
         loop {
             if let Some(&bytes) = self.buffer.first_chunk::<N>() {

@@ -43,7 +43,7 @@ pub(crate) struct Hello {
     /// The caller's view of the settings that never change in a cluster.
     #[prost(string, tag = "6")]
     shape: String,
-    /// Without it, the called node could not answer a new node.
+    /// The caller's addresses. Without them, the called node could not answer a new node.
     #[prost(string, tag = "7")]
     address: String,
     /// Older releases send neither `store` nor `life`, the random number of the boot.
@@ -51,7 +51,7 @@ pub(crate) struct Hello {
     store: Option<u64>,
     #[prost(fixed64, optional, tag = "9")]
     life: Option<u64>,
-    /// The node sends it once the identity is settled.
+    /// The identity of the caller's cluster. The caller sends it once it is settled.
     #[prost(fixed64, optional, tag = "10")]
     cluster_id: Option<u64>,
 }
@@ -68,7 +68,7 @@ pub(crate) struct Caller {
     pub name: String,
     /// The addresses that the caller has reported, as text.
     pub address: String,
-    /// Older releases do not report it.
+    /// Older releases do not report their boot.
     pub boot: Option<BootId>,
 }
 
@@ -136,7 +136,8 @@ pub(crate) enum HandshakeError {
     /// The called node accepts messages from another process that runs under this node's name.
     #[error("refused by the other side: {text}")]
     OwnNameInUse { occupied: BootConflict, text: String },
-    /// Not an error: the node closes the connection, to open another one or because the peer has left the cluster.
+    /// The node closes the connection, to open another one or because the peer has left the cluster. This is not an
+    /// error.
     #[error("given up: it was silent, moved, or has gone")]
     Abandoned,
     #[error("speaks peer protocol version {0}, which was not offered")]

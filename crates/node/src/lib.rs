@@ -79,5 +79,5 @@ pub use security::{
     hash_password,
 };
 pub use start::{RunError, RunningNode, StartError, check_files, salvage, set_aside, start};
-pub use tls::{CallerTls, CertificateReport, Duplex, Stream};
+pub use tls::{ByteStream, CallerTls, CertificateReport, Stream};
 pub use types::{TypeReport, TypeRequest};

@@ -34,7 +34,8 @@ pub(crate) async fn discard_input(
     }
 }
 
-/// Does the same for a connection that nobody else waits for.
+/// Reads and discards what the client still sends, until it closes the connection or becomes silent. `time_max` and
+/// [`DISCARD_BYTES_MAX`] limit this.
 pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Duration) {
     let discard = async {
         let (mut chunk, mut discarded) = (vec![0; CHUNK_BYTES], 0);

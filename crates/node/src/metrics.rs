@@ -79,12 +79,12 @@ pub(crate) struct Metrics {
     riak: Mutex<Requests>,
 }
 
-/// The buckets go from half a millisecond to 16 seconds.
+/// Creates a histogram whose buckets go from half a millisecond to 16 seconds.
 fn durations() -> Histogram {
     Histogram::new(exponential_buckets(0.0005, 2.0, 16))
 }
 
-/// The buckets go from 64 bytes to 64 MiB.
+/// Creates a histogram whose buckets go from 64 bytes to 64 MiB.
 fn sizes() -> Histogram {
     Histogram::new(exponential_buckets(64.0, 4.0, 11))
 }
@@ -199,7 +199,7 @@ impl Metrics {
         ListingMetrics { requests, durations, started_at: Instant::now() }
     }
 
-    /// The connection counts as open until the returned value is dropped.
+    /// Counts a connection as open until the returned value is dropped.
     pub fn open_pb_connection(&self) -> OpenConnection {
         self.pb_connects.inc();
         self.riak().record_pb_connection();

@@ -102,7 +102,8 @@ impl Peer {
         self.reconnect_requested.notify_waiters();
     }
 
-    /// The peer has connected to this node from `ip`, so it can be reached again.
+    /// Records that the peer has connected to this node from `ip`, and retries at once, because the peer can be reached
+    /// again.
     pub fn on_call(&self, ip: IpAddr) {
         *self.last_call_from.lock().unwrap_or_else(PoisonError::into_inner) = Some(ip);
         self.retry_now();

@@ -34,7 +34,7 @@ pub(crate) enum PeerInput {
     Message {
         from: NodeId,
         message: Message,
-        /// `None` if this node made the message itself.
+        /// The encoded message. It is `None` if this node made the message itself.
         bytes: Option<Bytes>,
     },
     /// Another process has connected under the name of `node`. The server sends a ping to the process that this node

@@ -99,8 +99,8 @@ impl Peers {
         self.roster.add(node);
     }
 
-    /// The caller has connected from `ip`, and has reported its own address. New nodes, and nodes with a new address, get
-    /// their replies there.
+    /// Records that the caller has connected from `ip`, and the address that it has reported. New nodes, and nodes with
+    /// a new address, get their replies at the reported address.
     pub fn on_caller(&mut self, caller: &Caller, ip: IpAddr) {
         if let Some(addresses) = Addresses::parse(&caller.address) {
             self.link(&caller.name, addresses);
@@ -143,7 +143,7 @@ impl Peers {
         self.credentials.saved_cluster.replace(Arc::clone(cluster));
     }
 
-    /// The node disconnects from a member that has left or was removed. If that node connects again, it is told so.
+    /// Disconnects from a member that has left or was removed. If that node connects again, it is told so.
     pub fn on_status(&self, node: NodeId, status: MemberStatus) {
         if let Some(link) = self.links.get(&node).filter(|_| status.is_gone()) {
             link.peer.disconnect();

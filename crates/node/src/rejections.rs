@@ -66,11 +66,12 @@ pub(crate) struct Rejections {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectionReport {
-    /// Rejected connections to the port for peers. Reasons: the caller is of another cluster, has no valid certificate,
-    /// did not complete the handshake in time, or was evicted.
+    /// Rejected connections to the port for peers. The caller was of another cluster, had no valid certificate, did not
+    /// complete the handshake in time, or was evicted.
     pub peers_refused: u64,
-    /// Rejected connections and requests of clients. Reasons: no TLS where it is required, no valid HTTP, no valid
-    /// credentials, a missing grant, no request in time, eviction, or a client that did not read its response.
+    /// Rejected connections and requests of clients. The possible reasons are: no TLS where it is required, no valid
+    /// HTTP, no valid credentials, a missing grant, no request in time, eviction, or a client that did not read its
+    /// response.
     pub clients_refused: u64,
 }
 

@@ -18,13 +18,13 @@ pub(crate) struct FileContent {
     pub bytes: Vec<u8>,
 }
 
-type Parse<T> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync>;
+type Parser<T> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync>;
 
 pub(crate) struct ReloadedFiles<T> {
     /// The name of the content for the log, such as `certificates`.
     subject: &'static str,
     paths: Vec<PathBuf>,
-    parse: Parse<T>,
+    parse: Parser<T>,
     present: RwLock<Arc<T>>,
     hashes: Mutex<ContentHashes>,
 }
@@ -63,7 +63,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
         Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// This blocks the thread.
+    /// Reads the files again, and uses their content if it has changed and is valid. This blocks the thread.
     pub fn reload(&self) {
         let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
         let files = read(&self.paths);

@@ -19,13 +19,13 @@ pub struct Report {
     #[serde(flatten)]
     pub about: NodeInfo,
     pub serves: bool,
-    /// The reason why the node takes no part in the cluster. `None` if it does.
+    /// The reason why the node takes no part in the cluster. It is `None` if the node takes part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held_back: Option<String>,
-    /// `unknown` if the node has not learned it yet.
+    /// The node's status as a member, or `unknown` if the node has not learned it yet.
     pub member: String,
     pub ring: String,
-    /// True if no change of members or of the ring is in progress, as far as this node knows.
+    /// This is true if no change of members or of the ring is in progress, as far as this node knows.
     pub membership_idle: bool,
     pub requests_running: usize,
     pub storage_in_flight: usize,
@@ -33,10 +33,11 @@ pub struct Report {
     pub suspected: Vec<String>,
     /// The members that are down according to all members.
     pub down: Vec<String>,
-    /// True if no hint waits for delivery. A node that has just started does not know this yet, and reports false.
+    /// This is true if no hint waits for delivery. A node that has just started does not know this yet, and reports
+    /// false.
     pub hints_idle: bool,
     pub hints: Vec<HintReport>,
-    /// True if the node compares no partition with another home, and has nothing to fetch.
+    /// This is true if the node compares no partition with another home, and has nothing to fetch.
     pub anti_entropy_idle: bool,
     /// Keys that anti-entropy found to differ since the start, in exchanges that this node led.
     pub keys_repaired: u64,
@@ -54,13 +55,13 @@ pub struct Report {
     pub records_given: u64,
     /// Tombstones that the node has deleted since the start.
     pub reaped: u64,
-    /// `None` if background work is not throttled.
+    /// `None`: background work is not throttled.
     pub background: Option<BackgroundReport>,
     pub counters: Counters,
     /// The counters at the beginning of the last minute, for `GET /stats`.
     #[serde(skip)]
     pub(crate) minute_ago: Counters,
-    /// `None` if the flight recorder is off.
+    /// `None`: the flight recorder is off.
     pub flight: Option<FlightReport>,
     pub peers: Vec<PeerReport>,
     /// The list is empty without TLS.
@@ -77,7 +78,7 @@ pub struct Report {
 pub struct BackgroundReport {
     /// Records per second that background work may process.
     pub rate: u32,
-    /// The 99th percentile of the time that client requests waited for a replica. 0 if there were no requests.
+    /// The 99th percentile of the time that client requests waited for a replica, or 0 if there were no requests.
     pub foreground_p99_us: u64,
     /// The number of accesses from which the percentile was computed.
     pub accesses: u64,
@@ -107,7 +108,7 @@ pub struct NodeInfo {
 pub struct HintReport {
     pub home: String,
     pub keys: u64,
-    /// The size of their values, measured when each hint was stored.
+    /// The size of the hinted values, measured when each hint was stored.
     pub bytes: u64,
 }
 
@@ -163,12 +164,12 @@ pub struct PartitionReport {
     /// The size of all values.
     pub bytes: u64,
     /// The root of the partition's hash tree, in hexadecimal. It is equal on nodes that store the same versions of the
-    /// same keys. `None` while the tree is being built.
+    /// same keys. It is `None` while the tree is being built.
     pub root: Option<String>,
 }
 
 impl PartitionReport {
-    /// Leaves out partitions without records.
+    /// Returns a report for each partition that has records.
     pub(crate) fn all(partition_stats: &[PartitionStats]) -> Vec<Self> {
         let report = |(partition, stats): (u32, &PartitionStats)| {
             let PartitionStats { records, tombstones, hinted, bytes, root } = *stats;

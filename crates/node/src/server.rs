@@ -78,8 +78,8 @@ pub(crate) enum NodeRequest {
 pub(crate) struct Inputs {
     pub client_calls: mpsc::Receiver<ClientCall>,
     pub peer: mpsc::Receiver<PeerInput>,
-    /// Unbounded, because the store must never wait for the server task while the server task waits for the store. The
-    /// core's `storage_inflight_max` limits the number of completions in this channel.
+    /// This channel is unbounded, because the store must never wait for the server task while the server task waits for
+    /// the store. The core's `storage_inflight_max` limits the number of completions in it.
     pub completions: mpsc::UnboundedReceiver<StorageCompletion>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
@@ -292,7 +292,7 @@ impl Server {
         let mut fallbacks = list.fallbacks().iter().filter(|node| !suspected.contains(node));
         let owners = ring.owners();
         let item = |(place, home): (usize, &NodeId)| {
-            // The first partition that `home` owns, counted from the partition of the key.
+            // Find the first partition that `home` owns, counted from the partition of the key.
             let steps = (0..owners.len()).find(|step| owners[(first + step) % owners.len()] == *home);
             let steps = steps.unwrap_or(place);
             let is_home = !suspected.contains(home);

@@ -86,7 +86,8 @@ pub enum RunError {
         "its data lacks writes that it had at start {seen}: it is an old copy, or its disk has lost data; this was start {number}"
     )]
     Outdated { seen: u64, number: u64 },
-    /// A bug, or a broken contract. If the node had continued, it could have acknowledged writes that are not durable.
+    /// The node has a bug, or a contract was broken. If the node had continued, it could have acknowledged writes that
+    /// are not durable.
     #[error("the node broke down: {0}")]
     Broken(String),
     /// The store could not be closed cleanly. No acknowledged write is lost.
@@ -208,8 +209,8 @@ async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSi
     tokio::join!(http, https, pb);
 }
 
-/// Checks the files that the configuration names, such as certificates and users, as a start of the node would. It also
-/// fails if a certificate would be refused, for example by peers. The node would start with it.
+/// Checks the files that the configuration names, such as certificates and users, as a start of the node would. Unlike
+/// a start, it also fails if a certificate would be refused, for example by peers.
 pub fn check_files(settings: &Settings) -> Result<(), StartError> {
     let (Certificates { peers, clients }, _) = open_security(settings)?;
     peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;

@@ -10,7 +10,7 @@ impl StopSignal {
         (stop, Self(receiver))
     }
 
-    /// Also returns when the sender was dropped. Cancel-safe.
+    /// Waits until the signal is given, or the sender is dropped. This is cancel-safe.
     pub async fn wait(&mut self) {
         drop(self.0.wait_for(|stop| *stop).await);
     }

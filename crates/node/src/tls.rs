@@ -20,12 +20,12 @@ pub(crate) use error_text::describe_io_error;
 pub(crate) use proof::Proof;
 pub(crate) use transport::Transport;
 
-pub trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// A connection, encrypted or not.
-pub type Stream = Box<dyn Duplex>;
+pub type Stream = Box<dyn ByteStream>;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Certificates {

@@ -113,7 +113,7 @@ impl ConfigFile {
     fn check_limits(&self) -> Result<(), String> {
         // A peer message with a value and all its siblings must fit into one frame. The store refuses larger records.
         const BODY_BYTES_LIMIT: u64 = 32 << 20;
-        // Far below the limits of records and contexts.
+        // This limit is far below those of records and contexts.
         const PAST_ENTRIES_LIMIT: u64 = 1_000;
         const RATE_LIMIT: u64 = 1_000_000_000;
         // The HTTP library does not accept a smaller buffer for the head.

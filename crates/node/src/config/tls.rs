@@ -11,7 +11,7 @@ use super::ConfigFile;
 pub struct PeerTls {
     /// The authority that signs the certificates of all nodes.
     pub ca: PathBuf,
-    /// Its DNS names must contain the name of the node.
+    /// The node's certificate. Its DNS names must contain the name of the node.
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
@@ -39,7 +39,7 @@ impl ConfigFile {
         self
     }
 
-    /// Does the opposite of `resolve`.
+    /// Makes all paths relative to `dir` again, and so undoes `resolve`.
     #[must_use]
     pub fn relative_to(mut self, dir: &Path) -> Self {
         for path in self.paths() {
@@ -59,7 +59,8 @@ impl ConfigFile {
         [&mut self.data, &mut self.backups].into_iter().chain(peers).chain(clients).chain(&mut self.security)
     }
 
-    /// With TLS between peers, each node needs a name that a certificate can contain.
+    /// Checks that `https` and `client_tls` fit together. With TLS between peers, each node also needs a name that a
+    /// certificate can contain.
     pub(super) fn check_tls(&self) -> Result<(), String> {
         match (&self.https, &self.client_tls) {
             (Some(_), None) => {

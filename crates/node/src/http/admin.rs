@@ -58,7 +58,7 @@ pub(crate) static ROUTES: [(&str, &str); 14] = [
 ];
 
 impl ClientApi {
-    /// `path` is the path after `/cartwheel/`.
+    /// Handles a request of an operator. `path` is the path after `/cartwheel/`.
     pub(super) async fn handle_admin_request(
         &self,
         head: &request::Parts,
@@ -110,7 +110,8 @@ impl ClientApi {
         }
     }
 
-    /// The server task does not know the certificates and the numbers of rejected callers.
+    /// Returns the server task's report, and adds the certificates and the numbers of rejected callers, which that task
+    /// does not know.
     async fn status(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         let (certificates, strangers) = (self.certificates.report(), self.rejections.report());

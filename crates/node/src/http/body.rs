@@ -21,7 +21,7 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The body of a request, as far as it was not read yet.
 pub(super) struct RequestBody {
     incoming: Incoming,
-    /// `true` if the client only sends the body when the node begins to read it (`Expect: 100-continue`).
+    /// This is true if the client only sends the body when the node begins to read it (`Expect: 100-continue`).
     awaits_reader: bool,
 }
 

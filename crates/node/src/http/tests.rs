@@ -154,7 +154,7 @@ async fn a_request_whose_client_disconnects_is_counted_as_failed() {
     assert_eq!(node.api.metrics.requests_with(Operation::Get, "client_gone"), 1);
 }
 
-/// Otherwise, a second backup of the same name would delete the incomplete copy of the first one.
+/// If it did not, a second backup of the same name would delete the incomplete copy of the first one.
 #[tokio::test]
 async fn a_backup_whose_client_has_disconnected_still_prevents_others() {
     let node = Node::new();

@@ -79,7 +79,7 @@ mod tests {
             (&plain, "elsewhere.example:8098", "http://elsewhere.example:8098", refused),
             (&private, "n1.shop.example:8443", "https://n1.shop.example:8443", Ok(())),
             (&private, "n1.shop.example:8443", "http://n1.shop.example:8443", refused),
-            // A proxy that uses another name for the node.
+            // A proxy uses another name for the node.
             (&plain, "10.0.0.1:8098", "https://shop.example", Ok(())),
             (&plain, "10.0.0.1:8098", "https://shop.example.elsewhere.example", refused),
         ] {

@@ -1,4 +1,4 @@
-//! One connection: decides which messages the client may send at each moment, and how the connection ends.
+//! Serves one connection: decides which messages the client may send at each moment, and how the connection ends.
 //!
 //! If security is on, the client must first start TLS, then log in, and only then send requests, as with Riak. A
 //! connection can stay open for a long time. The node therefore checks three things again for each request: whether
@@ -39,7 +39,7 @@ pub(super) struct Session<'a> {
     failed_logins: u8,
 }
 
-enum Next {
+enum NextAction {
     Request,
     StartTls,
     End(ConnectionEnd),
@@ -73,16 +73,16 @@ impl<'a> Session<'a> {
                     self.client.permit.set_state(self.state_between_requests());
                     next
                 }
-                Err(end) => Next::End(end),
+                Err(end) => NextAction::End(end),
             };
             match next {
-                Next::Request => {}
-                Next::End(end) => return end,
+                NextAction::Request => {}
+                NextAction::End(end) => return end,
                 // Data that arrived before the handshake is not protected by TLS, and could come from anybody.
-                Next::StartTls if !incoming.is_empty() => {
+                NextAction::StartTls if !incoming.is_empty() => {
                     return ConnectionEnd::Rejected("bytes between STARTTLS and TLS".to_owned());
                 }
-                Next::StartTls => match self.client.start_tls(self.tls, stream.into_inner()).await {
+                NextAction::StartTls => match self.client.start_tls(self.tls, stream.into_inner()).await {
                     Ok(tls_stream) => stream = WriteTimeoutStream::new(tls_stream, api.bodies.timeout),
                     Err(end) => return end,
                 },
@@ -149,19 +149,19 @@ impl<'a> Session<'a> {
         if self.is_known() { ConnectionState::Idle } else { ConnectionState::Pending }
     }
 
-    async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> Next {
+    async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
         let next = self.respond(&received.frame, &mut ResponseWriter::new(stream)).await;
         match next {
-            Ok(Next::End(end)) => {
+            Ok(NextAction::End(end)) => {
                 self.shut_down(stream).await;
-                Next::End(end)
+                NextAction::End(end)
             }
             Ok(next) => next,
-            Err(error) => Next::End(error.into()),
+            Err(error) => NextAction::End(error.into()),
         }
     }
 
-    async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<Next> {
+    async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {
         let next = match self.answer(frame, out).await {
             Ok(next) => next,
             Err(failure) => self.report_failure(failure, out).await?,
@@ -174,7 +174,7 @@ impl<'a> Session<'a> {
         &self,
         failure: RequestFailure,
         out: &mut ResponseWriter<'_>,
-    ) -> io::Result<Next> {
+    ) -> io::Result<NextAction> {
         let refusal = match failure {
             RequestFailure::Disconnected(error) => return Err(error),
             // The user had logged in, but could not log in again.
@@ -183,7 +183,7 @@ impl<'a> Session<'a> {
                 reason,
             }) => {
                 out.send(&Refusal::Unauthenticated.message()).await?;
-                return Ok(Next::End(ConnectionEnd::Rejected(reason)));
+                return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
             }
             RequestFailure::Denied(Denial { refusal, reason }) => {
                 self.client.api.log_refusal(&self.client.origin, &reason);
@@ -193,19 +193,23 @@ impl<'a> Session<'a> {
         };
         out.send(&refusal.message()).await?;
         Ok(match refusal.closes() {
-            true => Next::End(ConnectionEnd::Broken(refusal.to_string())),
+            true => NextAction::End(ConnectionEnd::Broken(refusal.to_string())),
             false if self.failed_logins >= FAILED_LOGINS_MAX => {
-                Next::End(ConnectionEnd::Rejected("no good credentials in too many tries".to_owned()))
+                NextAction::End(ConnectionEnd::Rejected("no good credentials in too many tries".to_owned()))
             }
-            false => Next::Request,
+            false => NextAction::Request,
         })
     }
 
-    async fn answer(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<Next, RequestFailure> {
+    async fn answer(
+        &mut self,
+        frame: &Frame,
+        out: &mut ResponseWriter<'_>,
+    ) -> Result<NextAction, RequestFailure> {
         let principal = match (self.login_state(), frame.code) {
             (LoginState::NeedsTls, code::START_TLS) if self.tls.has_tls() => {
                 out.send_bare(code::START_TLS);
-                return Ok(Next::StartTls);
+                return Ok(NextAction::StartTls);
             }
             (LoginState::NeedsTls, code::START_TLS) => {
                 return Err(
@@ -217,7 +221,7 @@ impl<'a> Session<'a> {
             (LoginState::NeedsLogin, _) => return Err(Refusal::Unauthenticated.into()),
             (LoginState::Rejected(reason), _) => {
                 out.send(&Refusal::Unauthenticated.message()).await?;
-                return Ok(Next::End(ConnectionEnd::Rejected(reason)));
+                return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
             }
             (LoginState::LoggedIn(_), code::START_TLS) => return Err(Refusal::NoSecurity.into()),
             (LoginState::LoggedIn(_), code::AUTH_REQ) => {
@@ -241,7 +245,7 @@ impl<'a> Session<'a> {
                 dispatch::run(&self.client.api, (&principal, &self.client.origin), request, out).await?;
             }
         }
-        Ok(Next::Request)
+        Ok(NextAction::Request)
     }
 
     fn login_state(&mut self) -> LoginState {
@@ -256,7 +260,11 @@ impl<'a> Session<'a> {
         }
     }
 
-    async fn log_in(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<Next, RequestFailure> {
+    async fn log_in(
+        &mut self,
+        frame: &Frame,
+        out: &mut ResponseWriter<'_>,
+    ) -> Result<NextAction, RequestFailure> {
         let Request::Auth(RpbAuthReq { user, password }) = Request::read(frame.clone())? else {
             return Err(Refusal::Unauthenticated.into());
         };
@@ -265,7 +273,7 @@ impl<'a> Session<'a> {
         let result = tokio::select! {
             biased;
             () = self.client.permit.evicted() => {
-                return Ok(Next::End(ConnectionEnd::Rejected(EVICTED.to_owned())));
+                return Ok(NextAction::End(ConnectionEnd::Rejected(EVICTED.to_owned())));
             }
             result = self.client.api.gate.log_in(&self.client.origin, &user, &password) => result,
         };
@@ -273,7 +281,7 @@ impl<'a> Session<'a> {
             Ok(login) => {
                 self.user = Some(login);
                 out.send_bare(code::AUTH_RESP);
-                Ok(Next::Request)
+                Ok(NextAction::Request)
             }
             Err(LoginError::TooManyChecks) => {
                 self.client.api.log_refusal(&self.client.origin, TOO_MANY_CHECKS);

@@ -23,7 +23,7 @@ pub(crate) fn keep_alive(_: &TcpStream) -> io::Result<()> {
     Ok(())
 }
 
-/// Never returns. madsim cannot do this.
+/// Never returns, because madsim cannot peek at a connection.
 pub(crate) async fn peek(_: &mut TcpStream, _: &mut [u8]) -> io::Result<usize> {
     pending().await
 }
@@ -84,7 +84,7 @@ impl<T: Send + 'static> JoinSet<T> {
         self.0.push(tokio::spawn(task));
     }
 
-    /// Returns `None` if the set is empty. Cancel-safe.
+    /// Waits until a task has ended. Returns `None` if the set is empty. This is cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         if self.0.is_empty() {
             return None;

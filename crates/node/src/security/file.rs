@@ -15,7 +15,7 @@ use crate::reload::FileContent;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SecurityFile {
-    /// If it is missing, the state of the cluster decides.
+    /// If this setting is missing, the state of the cluster decides whether security is on.
     enabled: Option<bool>,
     #[serde(default, rename = "user")]
     users: Vec<UserEntry>,
@@ -60,10 +60,10 @@ struct GrantEntry {
     /// Users and groups, or `all`.
     to: Vec<String>,
     permissions: Vec<String>,
-    /// If it is missing, the grant applies everywhere.
+    /// If the type is missing, the grant applies everywhere.
     #[serde(rename = "type")]
     bucket_type: Option<String>,
-    /// If it is missing, the grant applies to all buckets of the type.
+    /// If the bucket is missing, the grant applies to all buckets of the type.
     bucket: Option<String>,
 }
 

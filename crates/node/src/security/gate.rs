@@ -65,7 +65,7 @@ pub(crate) struct Login {
     name: String,
     /// The hash that the password matched, if the user needed one.
     password: Option<PasswordHash>,
-    /// The policy for which this login was last checked. A weak reference, so that old policies can be freed.
+    /// The policy for which this login was last checked. The reference is weak, so that old policies can be freed.
     checked_policy: Weak<Policy>,
 }
 
@@ -334,7 +334,7 @@ impl Login {
 }
 
 impl Principal {
-    /// An error names the first missing permission.
+    /// Checks that the client has all permissions for the action. An error names the first missing one.
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),

@@ -163,7 +163,7 @@ pub(super) fn users() -> Policy {
         sources: vec![source("alice", Method::Trust), source("bob", Method::Password)],
         ..Policy::default()
     };
-    // A hash that is quick to check.
+    // This hash is quick to check.
     let password = format!("$pbkdf2-sha256$i=1000${}${}", "A".repeat(22), "A".repeat(43));
     policy.users.insert("alice".to_owned(), User::default());
     let bob = User { password: Some(password.parse().expect("a hash")), ..User::default() };

@@ -30,7 +30,7 @@ pub enum SecurityRequest {
         /// Users, or `all`.
         users: Vec<String>,
         cidr: String,
-        /// `trust`, `password` or `certificate`.
+        /// One of `trust`, `password` and `certificate`.
         method: String,
     },
     DelSource {
@@ -49,7 +49,7 @@ pub struct Role {
     /// The hash of a user's password, as `cartwheel security hash` prints it. An empty text removes the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password_hash: Option<String>,
-    /// The groups that it is a member of.
+    /// The groups that the user or group is a member of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<BTreeSet<String>>,
 }
@@ -59,10 +59,10 @@ pub struct Role {
 pub struct Grant {
     /// Riak's permissions and `cartwheel.admin`. The word `all` stands for all of Riak's permissions.
     pub permissions: Vec<String>,
-    /// If it is missing, the grant applies everywhere.
+    /// If the type is missing, the grant applies everywhere.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket_type: Option<String>,
-    /// If it is missing, the grant applies to all buckets of the type.
+    /// If the bucket is missing, the grant applies to all buckets of the type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<String>,
     /// Users and groups, or `all`.
@@ -72,9 +72,9 @@ pub struct Grant {
 /// The users and grants in the state of the cluster, without passwords and hashes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecurityReport {
-    /// True if security is on in the state of the cluster.
+    /// This is true if security is on in the state of the cluster.
     pub enabled: bool,
-    /// True if security is on at the reporting node. The node's own file has priority.
+    /// This is true if security is on at the reporting node. The node's own file has priority.
     pub enabled_here: bool,
     pub has_file: bool,
     /// The users who may administer the cluster. This includes users from the reporting node's file.
@@ -97,7 +97,7 @@ pub struct SourceReport {
     /// A user, or `all`.
     pub user: String,
     pub cidr: String,
-    /// `trust`, `password` or `certificate`.
+    /// One of `trust`, `password` and `certificate`.
     pub method: String,
 }
 
@@ -105,9 +105,9 @@ pub struct SourceReport {
 pub struct GrantReport {
     /// A user, a group or `all`.
     pub role: String,
-    /// If it is missing, the grant applies everywhere.
+    /// If the type is missing, the grant applies everywhere.
     pub bucket_type: Option<String>,
-    /// If it is missing, the grant applies to all buckets of the type.
+    /// If the bucket is missing, the grant applies to all buckets of the type.
     pub bucket: Option<String>,
     pub permissions: BTreeSet<String>,
     /// Explains which of these permissions allow less than they seem to, and what to write instead.
@@ -125,11 +125,11 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
     match request {
         SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
         SecurityRequest::Disable => draft.set(&Entry::Enabled, &false),
-        SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, MustExist::No)?,
-        SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, MustExist::Yes)?,
+        SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, RoleOperation::Add)?,
+        SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, RoleOperation::Alter)?,
         SecurityRequest::DelUser(role) => draft.delete_role(&Entry::User(role.name))?,
-        SecurityRequest::AddGroup(role) => draft.set_role(Entry::Group, role, MustExist::No)?,
-        SecurityRequest::AlterGroup(role) => draft.set_role(Entry::Group, role, MustExist::Yes)?,
+        SecurityRequest::AddGroup(role) => draft.set_role(Entry::Group, role, RoleOperation::Add)?,
+        SecurityRequest::AlterGroup(role) => draft.set_role(Entry::Group, role, RoleOperation::Alter)?,
         SecurityRequest::DelGroup(role) => draft.delete_role(&Entry::Group(role.name))?,
         SecurityRequest::AddSource { users, cidr, method } => draft.add_source(&users, &cidr, &method)?,
         SecurityRequest::DelSource { users, cidr } => draft.delete_source(&users, &cidr)?,
@@ -140,9 +140,9 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum MustExist {
-    No,
-    Yes,
+enum RoleOperation {
+    Add,
+    Alter,
 }
 
 struct Draft {
@@ -174,15 +174,15 @@ impl Draft {
         &mut self,
         kind: fn(String) -> Entry,
         Role { name, password_hash, groups }: Role,
-        must_exist: MustExist,
+        operation: RoleOperation,
     ) -> Result<(), String> {
         let entry = kind(name);
         if matches!(entry, Entry::Group(_)) && password_hash.is_some() {
             return Err("groups have no passwords".to_owned());
         }
-        match must_exist {
-            MustExist::Yes => self.check_exists(&entry)?,
-            MustExist::No => self.check_new_name(&entry)?,
+        match operation {
+            RoleOperation::Alter => self.check_exists(&entry)?,
+            RoleOperation::Add => self.check_new_name(&entry)?,
         }
         check_known("Group(s)", groups.iter().flatten(), |group| self.has_group(group))?;
         let mut value = self.value_of(&entry);
@@ -335,7 +335,7 @@ impl Grant {
     }
 }
 
-/// Names the unknown ones in an error.
+/// Checks that all `names` are known. An error lists the unknown names.
 fn check_known<'a>(
     what: &str,
     names: impl IntoIterator<Item = &'a String>,

@@ -52,7 +52,8 @@ impl PasswordHash {
         self.iterations.get()
     }
 
-    /// Takes long on purpose, so do not call it on a thread that other tasks need.
+    /// Checks `password` against this hash. This takes long on purpose, so do not call it on a thread that other tasks
+    /// need.
     pub fn matches(&self, password: &str) -> bool {
         let Self { iterations, salt, hash } = self;
         pbkdf2::verify(PBKDF2_HMAC_SHA256, *iterations, salt, password.as_bytes(), hash).is_ok()
@@ -108,7 +109,7 @@ mod tests {
         assert!(!format!("{hash:?}").contains(&STANDARD_NO_PAD.encode(b"salt")));
     }
 
-    /// A test vector from RFC 7914, section 11.
+    /// Uses a test vector from RFC 7914, section 11.
     #[test]
     fn computes_the_hash_of_the_rfcs_test_vector() {
         let hash = PasswordHash::new("passwd", NonZeroU32::MIN, b"salt".to_vec());

@@ -1,4 +1,4 @@
-//! The decisions: how a user has to prove its identity, and what it may do.
+//! Decides how a user has to prove its identity, and what it may do.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -135,7 +135,7 @@ pub(crate) enum Grantee {
 /// The scope of a grant, or of a request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
-    /// In a grant: everywhere. In a request: the request concerns no bucket.
+    /// A grant with this scope applies everywhere. A request with this scope concerns no bucket.
     Any,
     Type(Vec<u8>),
     Bucket(Bucket),
@@ -190,7 +190,7 @@ impl fmt::Display for Scope {
 pub(crate) enum Method {
     Trust,
     Password,
-    /// With a certificate whose common name is the name of the user.
+    /// The user shows a certificate whose common name is the name of the user.
     Certificate,
 }
 
@@ -211,7 +211,7 @@ pub(crate) struct User {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Policy {
-    /// True if security is on. `None`: this policy does not decide it.
+    /// This is true if security is on. `None`: this policy does not decide it.
     pub enabled: Option<bool>,
     pub users: BTreeMap<String, User>,
     /// The groups, and for each the groups that it is a member of.
@@ -226,7 +226,7 @@ impl Policy {
         self.grants.entry((grantee, scope)).or_default().insert(permission);
     }
 
-    /// As in Riak, the same permission through a group or in a wider scope remains.
+    /// Removes one grant. As in Riak, the same permission through a group or in a wider scope remains.
     #[cfg(test)]
     pub fn revoke(&mut self, permission: Permission, scope: Scope, grantee: Grantee) {
         let place = (grantee, scope);
@@ -276,8 +276,8 @@ impl Policy {
         })
     }
 
-    /// The permission can be granted to the user itself, to a group that it belongs to directly or indirectly, or to
-    /// all users.
+    /// Checks whether `user` has the permission in `scope`. It can be granted to the user itself, to a group that the
+    /// user belongs to directly or indirectly, or to all users.
     pub fn allows(&self, user: &str, permission: Permission, scope: &Scope) -> bool {
         if !self.users.contains_key(user) {
             return false;

@@ -12,7 +12,7 @@ use super::gate::{Denial, Gate, Login, Origin, Principal};
 pub(crate) struct Reauthorization {
     gate: Arc<Gate>,
     origin: Origin,
-    /// `None` if security was off when the request began.
+    /// `None`: security was off when the request began.
     login: Option<Login>,
     access: Access,
 }

@@ -14,10 +14,11 @@ use crate::reload::FileContent;
 
 pub(super) struct Configs {
     pub server: Arc<ServerConfig>,
-    /// The node calls only peers.
+    /// Only the configuration for peers has a client side, because the node calls only peers.
     pub client: Option<Arc<ClientConfig>>,
     pub expiry: Expiry,
-    /// Only for peers: nobody knows which authorities and names clients expect.
+    /// The node checks its own certificate only for peers, because it cannot know which authorities and names clients
+    /// expect.
     own_certificate: Option<OwnCertificate>,
 }
 

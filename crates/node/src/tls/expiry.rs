@@ -21,9 +21,9 @@ pub struct CertificateReport {
     pub file: String,
     /// The other side of the connections for which the certificate is used: `peers` or `clients`.
     pub shown_to: String,
-    /// The time in seconds since 1970.
+    /// The time at which the certificate expires, in seconds since 1970.
     pub expires: i64,
-    /// It is negative if the certificate has expired.
+    /// The number is negative if the certificate has expired.
     pub days_left: i64,
 }
 

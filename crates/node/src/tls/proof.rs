@@ -15,13 +15,13 @@ pub(crate) enum Proof {
     Certificate {
         /// The common name of the subject. For Riak, this is the name of a user.
         common_name: Option<String>,
-        /// The DNS names. The certificate of a node contains the name of the node.
+        /// The DNS names in the certificate. For a node, they include its name.
         names: Vec<String>,
     },
 }
 
 impl Proof {
-    /// The first certificate is the other side's own.
+    /// Returns the identity that a chain of certificates proves. The first certificate is the other side's own.
     pub fn of(chain: Option<&[CertificateDer<'_>]>) -> Self {
         let Some(first) = chain.and_then(|chain| chain.first()) else { return Self::NoCertificate };
         let Ok((_, certificate)) = X509Certificate::from_der(first) else { return Self::NoCertificate };
@@ -36,7 +36,7 @@ impl Proof {
         Self::Certificate { common_name, names: names.collect() }
     }
 
-    /// Without TLS, every name is accepted.
+    /// Checks whether the other side's certificate contains the DNS name `name`. Without TLS, every name is accepted.
     pub fn proves_name(&self, name: &str) -> bool {
         match self {
             Self::NoTls => true,

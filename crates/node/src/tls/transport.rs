@@ -10,7 +10,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use super::configs::Configs;
 use super::error_text::explain;
 use super::expiry::Reminder;
-use super::{CertificateReport, Duplex, Proof, Stream};
+use super::{ByteStream, CertificateReport, Proof, Stream};
 use crate::config::{ClientTls, PeerTls};
 use crate::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 
@@ -86,7 +86,7 @@ impl Transport {
     }
 
     /// Runs the TLS handshake on an incoming connection, if TLS is configured. Also returns what the caller has proven.
-    pub async fn accept(&self, stream: impl Duplex + 'static) -> Result<(Stream, Proof), String> {
+    pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), String> {
         let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));
         let stream = acceptor.accept(stream).await.map_err(|error| explain(&error))?;

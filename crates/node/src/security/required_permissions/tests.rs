@@ -75,7 +75,7 @@ const CALLS: &[(&str, Required)] = &[
 #[expect(clippy::too_many_lines, reason = "a table")]
 fn messages() -> Vec<(u8, Vec<u8>, Required)> {
     let (maps, carts, key) = (Some("maps".into()), "carts".into(), "k".into());
-    let message = |code, message: &dyn Encoded, required| (code, message.bytes(), required);
+    let message = |code, message: &dyn EncodableMessage, required| (code, message.bytes(), required);
     let put = RpbPutReq { bucket: carts, key: Some(key), ..RpbPutReq::default() };
     let typed_put = RpbPutReq { bucket_type: maps, ..put.clone() };
     let (bucket, key) = (put.bucket.clone(), "k".into());
@@ -194,11 +194,11 @@ fn messages() -> Vec<(u8, Vec<u8>, Required)> {
     ]
 }
 
-trait Encoded {
+trait EncodableMessage {
     fn bytes(&self) -> Vec<u8>;
 }
 
-impl<M: Message> Encoded for M {
+impl<M: Message> EncodableMessage for M {
     fn bytes(&self) -> Vec<u8> {
         self.encode_to_vec()
     }
@@ -206,7 +206,7 @@ impl<M: Message> Encoded for M {
 
 /// A kind of client.
 struct TestClient {
-    /// Name and password.
+    /// The user's name and password.
     user: Option<&'static str>,
     /// The permissions of `alice`, and their scopes.
     grants: Vec<(Permission, &'static str)>,
