@@ -1,4 +1,4 @@
-//! The bare event loop: a heap, a ChaCha8 stream, and messages. A simulator cannot do less than this.
+//! Runs the bare event loop: a heap, a ChaCha8 stream, and messages. A simulator cannot do less than this.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;

@@ -1,5 +1,5 @@
-//! Cartwheel's simulator, with the whole protocol, every oracle and the trace digest, as in `cartwheel sim run`. It
-//! always runs with oracles and digest, so nothing else is measured.
+//! Runs Cartwheel's simulator with the whole protocol, every oracle and the trace digest, as `cartwheel sim run` does.
+//! The simulator always runs with oracles and digest, so the benchmark has no variant without them.
 //!
 //! Clients read and write carts, and there are no faults. In addition to the messages for reads and writes, there are
 //! those of gossip, SWIM and anti-entropy. In addition to messages, there are events for disk requests, syncs, timers

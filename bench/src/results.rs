@@ -1,4 +1,4 @@
-//! The results of the measurements, and the goals.
+//! Compares the results of the measurements with the goals.
 
 use serde::Serialize;
 

@@ -1,4 +1,4 @@
-//! The workload of the bare loop, madsim and turmoil: the six messages of a write to three replicas, and nothing else.
+//! Defines the workload of the bare loop, madsim and turmoil: only the six messages of a write to three replicas.
 //!
 //! A client sends a request to a node. That node sends the write to the next two nodes, and both reply. Then the node
 //! responds to the client, which sends its next request to the next node at once. No node decides, stores or checks
@@ -60,7 +60,7 @@ pub type Sends = [Option<(usize, Message)>; 2];
 pub struct Node {
     size: ClusterSize,
     place: usize,
-    /// For each client: true if one of the two other nodes has replied already.
+    /// A flag for each client. It is set if one of the two other nodes has replied already.
     has_one_reply: Vec<bool>,
 }
 

@@ -85,7 +85,7 @@ async function withASet(phone, laptop) {
     const onLaptop = await ask(laptop, 'fetchSet', cart);
     showSet('both devices see', onLaptop);
 
-    // The same changes as above. The laptop may remove the milk, because it has seen it.
+    // The devices make the same changes as above. The laptop may remove the milk, because it has seen it.
     await ask(phone, 'updateSet', { ...cart, additions: ['eggs'] });
     await ask(laptop, 'updateSet', { ...cart, context: onLaptop.context, removals: ['milk'], additions: ['tea'] });
 

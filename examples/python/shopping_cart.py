@@ -82,7 +82,7 @@ def with_a_set(phone, laptop):
     on_laptop = laptop.get("alice")
     show_set("both devices see", on_laptop)
 
-    # The same changes as above. The laptop may remove the milk, because it has seen it.
+    # The devices make the same changes as above. The laptop may remove the milk, because it has seen it.
     on_phone.add("eggs")
     on_phone.store()
     on_laptop.discard("milk")

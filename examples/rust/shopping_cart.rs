@@ -83,7 +83,7 @@ async fn with_a_set(phone: &Bucket, laptop: &Bucket) -> Result<(), Error> {
     on_phone.add("milk").add("bread").store().await?;
     show_set("both devices see", on_laptop.fetch().await?);
 
-    // The same changes as above. The laptop may remove the milk, because it has seen it.
+    // The devices make the same changes as above. The laptop may remove the milk, because it has seen it.
     on_phone.add("eggs").store().await?;
     on_laptop.remove("milk").add("tea").store().await?;
 

@@ -1,5 +1,5 @@
-//! The nodes of a simulated cluster. Each one is a machine in madsim that runs the same code as `cartwheel serve`. It
-//! has a data directory of its own, which survives the machine.
+//! Runs the nodes of a simulated cluster. Each node is a machine in madsim that runs the same code as `cartwheel
+//! serve`. It has a data directory of its own, which survives the machine.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;

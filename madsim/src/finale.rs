@@ -1,4 +1,4 @@
-//! The checks after the faults: the cluster must settle without help, work as well as before, and have lost nothing.
+//! Checks the cluster after the faults: it must settle without help, work as well as before, and have lost nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ const STOPPED_WITHIN: Duration = Duration::from_secs(15);
 
 pub struct Inspector(Vec<Client>);
 
-struct Account {
+struct NodeReport {
     report: Report,
     partitions: Vec<PartitionReport>,
 }
@@ -30,18 +30,18 @@ impl Inspector {
         Self(cluster.hosts.iter().map(|host| Client::new(host.http)).collect())
     }
 
-    async fn accounts(&mut self) -> Result<Vec<Account>, String> {
-        let mut accounts = Vec::new();
+    async fn reports(&mut self) -> Result<Vec<NodeReport>, String> {
+        let mut reports = Vec::new();
         for client in &mut self.0 {
             let status = client.send("GET", "/cartwheel/status", &[], String::new()).await?;
             let partitions = client.send("GET", "/cartwheel/partitions", &[], String::new()).await?;
             let not_json = |error: serde_json::Error| error.to_string();
-            accounts.push(Account {
+            reports.push(NodeReport {
                 report: serde_json::from_str(&status.body()).map_err(not_json)?,
                 partitions: serde_json::from_str(&partitions.body()).map_err(not_json)?,
             });
         }
-        Ok(accounts)
+        Ok(reports)
     }
 
     /// Waits until no work is in progress, and all replicas of a partition have the same number of records and bytes.
@@ -50,7 +50,7 @@ impl Inspector {
         let began = madsim::time::Instant::now();
         loop {
             tokio::time::sleep(LOOK_EVERY).await;
-            let Err(unsettled) = self.accounts().await.and_then(|accounts| check_accounts(&accounts)) else {
+            let Err(unsettled) = self.reports().await.and_then(|reports| check_reports(&reports)) else {
                 return Ok(());
             };
             if began.elapsed() > SETTLED_WITHIN {
@@ -60,7 +60,7 @@ impl Inspector {
     }
 
     async fn makeshifts(&mut self) -> Result<Vec<Makeshift>, String> {
-        Ok(self.accounts().await?.iter().map(|account| Makeshift::of(&account.report.counters)).collect())
+        Ok(self.reports().await?.iter().map(|node| Makeshift::of(&node.report.counters)).collect())
     }
 }
 
@@ -79,8 +79,8 @@ impl Makeshift {
     }
 }
 
-fn check_accounts(accounts: &[Account]) -> Result<(), String> {
-    for Account { report, partitions } in accounts {
+fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
+    for NodeReport { report, partitions } in reports {
         let owed: u64 = partitions.iter().map(|partition| partition.owed).sum();
         let node = &report.about.node;
         let wrong = match () {
@@ -97,7 +97,7 @@ fn check_accounts(accounts: &[Account]) -> Result<(), String> {
         return Err(format!("{node} {wrong}"));
     }
     let mut held: BTreeMap<u32, Vec<(u64, u64)>> = BTreeMap::new();
-    for partition in accounts.iter().flat_map(|account| &account.partitions) {
+    for partition in reports.iter().flat_map(|node| &node.partitions) {
         held.entry(partition.partition).or_default().push((partition.records, partition.bytes));
     }
     match held.iter().find(|(_, held)| held.len() != N || held.iter().any(|one| *one != held[0])) {

@@ -1,5 +1,5 @@
-//! A client's connection to a node, on a simulated socket. It stays open between requests, and is opened again after it
-//! has broken.
+//! Connects a client to a node, on a simulated socket. The connection stays open between requests, and is opened again
+//! after it has broken.
 
 use std::net::SocketAddr;
 use std::time::Duration;

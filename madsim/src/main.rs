@@ -20,7 +20,8 @@ struct Options {
     /// The seeds to run, as FROM..TO (without TO), or as a number of seeds from 0 on.
     #[arg(long, default_value = "0..200", value_parser = seeds)]
     seeds: Range<u64>,
-    /// Run every seed that is a multiple of this number twice, and check that both runs are the same. 0: none.
+    /// Run every seed that is a multiple of this number twice, and check that both runs are the same. With 0, no seed
+    /// runs twice.
     #[arg(long, default_value_t = 10)]
     twice: u64,
     /// The number of seeds to run at the same time.

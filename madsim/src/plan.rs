@@ -1,4 +1,4 @@
-//! The decisions that follow from a seed: the size of the cluster, the quality of its network, the number of clients,
+//! Derives the plan of a run from its seed: the size of the cluster, the quality of its network, the number of clients,
 //! the duration of their work, and the faults.
 
 use std::fmt;

@@ -1,5 +1,5 @@
-//! The events of a run, as lines of text, and their digest. Two runs of one seed are the same if their lines are the
-//! same.
+//! Records the events of a run as lines of text, and computes their digest. Two runs of one seed are the same if their
+//! lines are the same.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Tests of the suite: it must do the same each time, be green, and find planted bugs.
+//! Tests the suite: it must do the same each time, be green, and find planted bugs.
 //!
 //! These tests never read a real clock, so the result of a seed does not depend on the load of the machine.
 

@@ -16,17 +16,17 @@ struct Batch {
 }
 
 #[derive(Default)]
-struct Shared {
+struct SharedBatch {
     batch: Mutex<Batch>,
     filled: Condvar,
 }
 
-pub struct Log(Arc<Shared>);
+pub struct Log(Arc<SharedBatch>);
 
 impl Log {
-    /// The log calls `synced` with the requests whose puts are durable.
+    /// Starts the thread that writes the log. After each sync, it sends the requests that are now durable to `synced`.
     pub fn start(file: File, synced: UnboundedSender<Vec<Waiter>>) -> Self {
-        let shared = Arc::new(Shared::default());
+        let shared = Arc::new(SharedBatch::default());
         let writer = Arc::clone(&shared);
         std::thread::spawn(move || write(&writer, file, &synced));
         Self(shared)
@@ -45,7 +45,7 @@ impl Log {
     }
 }
 
-fn write(shared: &Shared, mut file: File, synced: &UnboundedSender<Vec<Waiter>>) {
+fn write(shared: &SharedBatch, mut file: File, synced: &UnboundedSender<Vec<Waiter>>) {
     loop {
         let batch = shared.batch.lock().expect("nobody panics who adds");
         let mut batch =

@@ -29,26 +29,25 @@ pub enum Outcome {
 /// One write, as its client recorded it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The id of the write.
+    /// The id, which is unique within the history.
     pub id: WriteId,
-    /// The client that sent the write.
+    /// The number of the client that sent the write. Reports show client 3 as `c3`.
     pub client: u32,
-    /// The key, as text.
+    /// The key that was written. It must have the same spelling as in [`Copies`].
     pub key: String,
     /// The writes that the client had seen and replaced by this one. This is the true context of the write: it does not
     /// depend on the version vectors of the servers.
     pub seen: BTreeSet<WriteId>,
-    /// `true` if the write deletes the key. Its version may vanish once no replica holds anything that it had
-    /// superseded.
+    /// The write deletes the key. Its version may vanish once no replica holds anything that it had superseded.
     #[serde(default)]
     pub deletes: bool,
-    /// Describes the write for the reader of a report: `adds item 17`.
+    /// A description of the write for the reader of a report, such as `adds item 17`.
     pub what: String,
-    /// The result of the write.
+    /// The result that the client saw. It determines whether the write must, may or must not survive.
     pub outcome: Outcome,
     /// The time at which the client learned the result, in nanoseconds since the start of the history.
     pub ended_ns: u64,
-    /// The nodes whose acknowledgements met the quorum. Empty if they are not known.
+    /// The nodes whose acknowledgements met the quorum. The list is empty if they are not known.
     pub acked_by: Vec<String>,
 }
 
@@ -76,7 +75,7 @@ impl History {
         self.writes.values()
     }
 
-    /// Returns the acknowledged writes.
+    /// Returns the writes with the outcome [`Outcome::Acked`], in the order of their ids.
     pub fn acked(&self) -> impl Iterator<Item = &Operation> {
         self.writes().filter(|write| write.outcome == Outcome::Acked)
     }

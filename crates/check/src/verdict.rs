@@ -11,7 +11,7 @@ use crate::supersession::{SupersededVersion, false_siblings, refused_but_done, r
 /// The result of checking one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// The number of acknowledged writes.
+    /// The number of acknowledged writes in the history, including the lost ones.
     pub acked_writes: u64,
     /// The acknowledged writes that were lost (`NoLostAck`).
     pub lost: Vec<LostWrite>,
@@ -31,16 +31,16 @@ pub struct Verdict {
 /// [`Explanations::NONE`].
 #[derive(Clone, Copy)]
 pub struct Explanations<'a> {
-    /// Explains how a write was lost. The result is the end of a sentence, such as `was dropped at n3 at 2.40 s in
-    /// favour of w19, whose clock was ahead`.
+    /// A function that explains how a write was lost. Its result is the end of a sentence, such as `was dropped at n3
+    /// at 2.40 s in favour of w19, whose clock was ahead`.
     pub cause: &'a dyn Fn(WriteId) -> Option<String>,
-    /// Returns whether a superseded write may return without any loss. This can happen if a past that contained it was
-    /// pruned, or if its request was done twice.
+    /// A function that returns whether a superseded write may return without any loss. This can happen if a past that
+    /// contained the write was pruned, or if its request was done twice.
     pub may_return: &'a dyn Fn(WriteId) -> bool,
 }
 
 impl Explanations<'_> {
-    /// Explains nothing. Use this for runs without an observer.
+    /// The explanations for runs without an observer. They name no cause, and allow no write to return.
     pub const NONE: Explanations<'static> = Explanations { cause: &|_| None, may_return: &|_| false };
 }
 
@@ -53,7 +53,7 @@ impl fmt::Debug for Explanations<'_> {
 /// An acknowledged write that was lost.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostWrite {
-    /// The lost write.
+    /// The write, as its client recorded it.
     pub write: Operation,
     /// The writes that the replicas hold instead. None of their clients had seen the lost write.
     pub instead: BTreeSet<WriteId>,
@@ -64,7 +64,7 @@ pub struct LostWrite {
 /// A key whose replicas differ at the end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DivergedKey {
-    /// The key.
+    /// The key, with the spelling that it has in [`Copies`].
     pub key: String,
     /// The versions that each replica holds.
     pub copies: Vec<Copy>,

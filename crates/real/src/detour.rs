@@ -18,7 +18,7 @@ use crate::link_faults::{Link, LinkFault, LinkFaults};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PacketDelay {
     delay: Duration,
-    /// True if later packets on the same link may arrive first.
+    /// Later packets on the same link may arrive first.
     can_be_overtaken: bool,
 }
 
@@ -63,7 +63,7 @@ pub struct Detour {
     pub net: [u8; 3],
     /// The hardware address for packets that go through this process.
     pub own: [u8; 6],
-    /// Returns the hardware address of a node.
+    /// A function that returns the hardware address of a node.
     pub hardware: fn(u32) -> [u8; 6],
 }
 

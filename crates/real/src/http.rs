@@ -29,7 +29,7 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 pub struct Outcome {
     /// The response of the node, or `None` if the connection broke before it.
     pub result: Option<Result<Answer, ClientError>>,
-    /// True if the request may have arrived at the node.
+    /// The request may have arrived at the node.
     pub may_have_arrived: bool,
     /// The versions that a get returned, each with its tag, which identifies its dot.
     pub versions: Vec<(WriteId, String)>,

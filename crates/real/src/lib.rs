@@ -70,7 +70,7 @@ impl PlayError {
 }
 
 /// Plays `scenario`. This blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
-/// called with a line of text for each event. Mistakes of the nodes are no errors, but in the report.
+/// called with a line of text for each event. Mistakes of the nodes appear in the report, and do not cause an error.
 pub fn play(
     scenario: &Scenario,
     seed: u64,

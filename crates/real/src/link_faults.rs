@@ -1,4 +1,4 @@
-//! The faults of links between nodes that have their own network namespace.
+//! Tracks the faults of links between nodes that have their own network namespace.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,5 +1,5 @@
-//! The network between the nodes: either the loopback interface, or a network namespace for each node, connected by a
-//! bridge.
+//! Creates the network between the nodes: either the loopback interface, or a network namespace for each node,
+//! connected by a bridge.
 //!
 //! To cut a link in one direction, the sender gets a hardware address for the receiver that nobody uses. Its packets
 //! are lost without an error, as on a broken cable. This needs no firewall and no additional kernel module. The packets

@@ -1,4 +1,4 @@
-//! A node: its files, and its process while it runs.
+//! Manages the files of a node, and its process while it runs.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -24,7 +24,7 @@ const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 pub struct Machine {
     /// The node has a small disk of its own, so that a fault can fill it.
     pub small_disk: bool,
-    /// The wall clock of the node can be set. This is its initial offset in milliseconds.
+    /// The offset of the node's wall clock, in milliseconds. `None`: the clock cannot be set.
     pub clock_ms: Option<i64>,
 }
 

@@ -1,4 +1,4 @@
-//! The report of a run on real nodes.
+//! Creates and prints the report of a run on real nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! The cluster of a run: its nodes, and the network between them.
+//! Manages the cluster of a run: its nodes, and the network between them.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -21,8 +21,8 @@ pub struct TestCluster {
     pub nodes: Vec<Node>,
     pub network: Network,
     pub binary: PathBuf,
-    /// True for each node that should be running. A spare node is in use after its first start. A node that was killed
-    /// and must not return is no longer in use.
+    /// A flag for each node, which is set if the node should be running. A spare node is in use after its first start.
+    /// A node that was killed and must not return is no longer in use.
     pub is_in_use: Vec<bool>,
     /// This field is declared last, so that the nodes can end before it kills them.
     _process_group: ProcessGroup,

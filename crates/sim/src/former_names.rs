@@ -1,5 +1,5 @@
-//! The names of public items in earlier releases, so that programs for these releases still compile. New code uses the
-//! present names.
+//! Keeps the names that public items had in earlier releases, so that programs for these releases still compile. New
+//! code uses the present names.
 
 use std::io::{self, Write};
 

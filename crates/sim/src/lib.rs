@@ -1,4 +1,5 @@
-//! The deterministic simulator. It runs years of cluster life in minutes, bit for bit the same on every machine.
+//! Simulates clusters deterministically: years of operation take minutes, and are bit for bit the same on every
+//! machine.
 //!
 //! [`run`] takes a [`Scenario`] and a seed, and returns a [`Report`]. The crate has three parts:
 //!

@@ -1,4 +1,4 @@
-//! Scenario files. A scenario describes a cluster, its network, a workload, faults and the expected result, in TOML.
+//! Defines scenario files, which describe a cluster, its network, a workload, faults and the expected result in TOML.
 
 mod counter;
 mod faults;
@@ -36,7 +36,7 @@ pub type Deed = VisitAction;
 pub struct Scenario {
     /// The name of the scenario, which is the name of its file.
     pub name: String,
-    /// Describes the purpose of the scenario to its readers.
+    /// The purpose of the scenario, for its readers.
     pub about: String,
     /// The seed for all random choices. The command line can override it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,10 +53,10 @@ pub struct Scenario {
     /// The links between nodes, and between clients and nodes.
     #[serde(default)]
     pub network: NetworkSpec,
-    /// The disks of the nodes.
+    /// The durations of reads, writes and syncs. The same settings apply to all nodes.
     #[serde(default)]
     pub disk: DiskSpec,
-    /// The clocks of the nodes.
+    /// The offsets and drifts of the nodes' clocks. By default, all clocks are exact.
     #[serde(default)]
     pub clock: ClockSpec,
     /// The clients, and what they do.
@@ -73,7 +73,7 @@ pub struct Scenario {
     /// Periodic listings of all keys and buckets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<ListingSpec>,
-    /// The expected result.
+    /// The expected result. By default, no acknowledged write may be lost, and all replicas must converge.
     #[serde(default)]
     pub expect: ExpectSpec,
     /// The planted bug that this scenario must detect. Without the bug, no promise may be broken.
@@ -228,7 +228,7 @@ impl ClusterSpec {
     }
 }
 
-// The defaults of the settings above.
+// These functions return the defaults of the settings above.
 
 fn ms<const MS: u64>() -> Span {
     Span::from_ms(MS)
@@ -338,7 +338,7 @@ pub struct ClockSpec {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MuseumSpec {
-    /// The name of the planted bug.
+    /// The name of the planted bug, as `--flaw` accepts it.
     pub flaw: String,
     /// The names of the oracles. All of them must detect the bug.
     pub oracles: Vec<String>,

@@ -1,4 +1,4 @@
-//! The simulation: one event queue, and the execution of all its events.
+//! Runs the simulation: takes events from one queue, and executes them.
 //!
 //! Every run has two phases. In the first phase, clients send requests and faults are injected, while oracles check
 //! what the nodes promise at all times. Then all faults end, and the cluster must converge within a time limit.
@@ -184,7 +184,7 @@ struct Simulator<'a> {
     recorder: Option<Box<Recorder>>,
     /// The run stops at this time. Later events remain in the queue.
     stop_at_ns: u64,
-    /// Regularly receives the simulated time.
+    /// An optional counter in which the run regularly stores its simulated time.
     progress: Option<&'a AtomicU64>,
     listener: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
 }
@@ -289,7 +289,7 @@ impl<'a> Simulator<'a> {
         (until > self.now).then_some(until)
     }
 
-    // A call would copy the event once more.
+    // The function is inlined, because a call would copy the event once more.
     #[inline(always)]
     fn execute(&mut self, event: Event) {
         if let Some(until) = self.paused_until(&event) {

@@ -1,4 +1,4 @@
-//! The results of a run for people and for other tools: reports, pages, recordings, and the state at a given time.
+//! Presents a run to people and to other tools: as reports, pages, recordings, and as the state at a given time.
 
 #![allow(missing_docs, reason = "fields without a comment contain what their names say")]
 

@@ -1,5 +1,5 @@
-//! The public items of the releases 3bf0cfc and 45a35dd, which programs use. All of them must exist in every later release: a renamed
-//! item leaves a deprecated alias.
+//! Lists the public items of the releases 3bf0cfc and 45a35dd, which programs use. All of them must exist in every
+//! later release: a renamed item leaves a deprecated alias.
 //!
 //! If this file does not compile, restore the missing name. Add new items when they have been released.
 

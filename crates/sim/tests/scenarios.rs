@@ -56,7 +56,7 @@ fn data_types_have_the_result_of_all_operations() {
     }
 }
 
-/// The planted bug: if a client repeats an increment at another coordinator, that one counts it again.
+/// With the planted bug, a second coordinator counts an increment again if a client repeats it there.
 #[test]
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);

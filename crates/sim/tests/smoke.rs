@@ -1,5 +1,5 @@
-//! A smoke test of the whole protocol that takes a few seconds. It runs a few short seeds of the swarm and the scripted
-//! scenarios. All oracles must be satisfied, and the important mechanisms must have been used.
+//! Tests the whole protocol in a few seconds, with a few short seeds of the swarm and the scripted scenarios. All
+//! oracles must be satisfied, and the important mechanisms must have been used.
 //!
 //! `just mutants` runs this test against each mutant of the core that the core's own tests did not detect. The test
 //! compares no digests, because a change that breaks no promise is not a failure.

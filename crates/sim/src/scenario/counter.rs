@@ -1,4 +1,4 @@
-//! The events that a run counts. Scenarios can require them, and reports list them.
+//! Defines the events that a run counts. Scenarios can require them, and reports list them.
 
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
@@ -130,7 +130,7 @@ pub enum Counter {
 impl Counter {
     /// All counters. Campaigns use them as the rare events that a run can reach.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
-    /// The counters of faults.
+    /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
     pub const FAULTS: [Self; 38] = [
         Self::Crashes,
         Self::UnsyncedUpdatesLost,

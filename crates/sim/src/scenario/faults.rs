@@ -1,4 +1,4 @@
-//! The faults that a scenario can contain, at fixed or at random times.
+//! Defines the faults that a scenario can contain, at fixed or at random times.
 
 use std::cell::RefCell;
 
@@ -12,7 +12,7 @@ use super::units::{Probability, Span};
 /// The same fields have the same meaning in all faults:
 ///
 /// - `at` is the time at which the fault begins, and `lasts` the time until it ends, or until a stopped node restarts.
-/// - `node` is the affected node. Of operations, it is the node that an operator adds, changes or asks.
+/// - `node` is the affected node. In an operator's action, it is the node that the operator adds, changes or asks.
 /// - `back` is the age of an old copy of a disk, rounded up to whole seconds. It is limited to the age of the run.
 /// - `every` is the time between the beginnings of two repetitions.
 /// - `one_in` is the share of the disk's operations that fail, at random: one in this many.
@@ -30,7 +30,8 @@ pub enum Fault {
     Restart { at: Span, lasts: Span, node: u32 },
     /// A crash after which the node has an old copy of its disk.
     RestoreDisk { at: Span, lasts: Span, node: u32, back: Span },
-    /// The same as `restore_disk`, but the copy was started `starts` times before, and may have a higher boot number.
+    /// The node restarts as in `restore_disk`, but the copy was started `starts` times, and may have a higher boot
+    /// number.
     StartCopy { at: Span, lasts: Span, node: u32, back: Span, starts: u32 },
     /// While the node runs, a second process runs under the same name, on a copy of the node's disk.
     CopyBeside { at: Span, lasts: Span, node: u32, back: Span },
@@ -126,7 +127,7 @@ pub enum Fault {
         allow_mult: Option<bool>,
         last_write_wins: Option<bool>,
     },
-    /// The same as [`Self::SetBucketProps`] without `n_val`, for programs. Files are always read as the other variant.
+    /// A variant of [`Self::SetBucketProps`] without `n_val`, for programs. Files are always read as `SetBucketProps`.
     #[serde(rename = "set_props", skip_deserializing)]
     SetProps {
         at: Span,
@@ -139,7 +140,8 @@ pub enum Fault {
     },
     /// A member and its disk are destroyed, and an operator declares the member dead.
     Remove { at: Span, node: u32 },
-    /// An operator changes a bucket type, until it succeeds. No key has the type, but all nodes must come to know it.
+    /// An operator changes a bucket type, and repeats the request until it succeeds. No key has the type, but all nodes
+    /// must learn of it.
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
 }
 
@@ -147,11 +149,11 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeStep {
-    /// Creates the type.
+    /// The operator creates the type, which is not active yet.
     Create,
-    /// Activates the type, which cannot be undone.
+    /// The operator activates the type. This cannot be undone.
     Activate,
-    /// Sets properties of the type.
+    /// The operator changes the properties of an existing type.
     Update,
 }
 

@@ -1,4 +1,4 @@
-//! The ring of a new simulated cluster.
+//! Creates the ring of a new simulated cluster.
 //!
 //! Scripted scenarios name nodes and keys, so they need to know the homes of a key. Therefore the founders take turns as
 //! the owners of the partitions, in every release. Changes of the members use the claim of the protocol core.

@@ -1,4 +1,4 @@
-//! Distributions of durations, for networks, disks and clients.
+//! Defines distributions of durations, for networks, disks and clients.
 
 #![allow(missing_docs, reason = "fields without a comment contain what their names say")]
 
@@ -10,7 +10,7 @@ use super::{Span, ms};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Latency {
-    /// Always the same duration.
+    /// Every sample has this duration.
     Fixed { value: Span },
     /// All durations between two limits are equally likely.
     Uniform { min: Span, max: Span },

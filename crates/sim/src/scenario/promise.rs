@@ -1,4 +1,4 @@
-//! The promises that a cluster makes. Oracles check them, and scenarios of planted bugs name them.
+//! Defines the promises that a cluster makes. Oracles check them, and scenarios of planted bugs name them.
 
 use std::collections::BTreeSet;
 

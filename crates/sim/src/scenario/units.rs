@@ -1,4 +1,4 @@
-//! Values with units, in the notation that people use.
+//! Reads and writes values with units, in the notation that people use.
 
 use std::fmt;
 use std::time::Duration;
@@ -12,22 +12,22 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub struct Span(Duration);
 
 impl Span {
-    /// Creates a duration from nanoseconds.
+    /// Creates a duration from nanoseconds, the resolution of simulated time.
     pub const fn from_ns(ns: u64) -> Self {
         Self(Duration::from_nanos(ns))
     }
 
-    /// Creates a duration from microseconds.
+    /// Creates a duration from microseconds. Scenario files write this unit as `us`.
     pub const fn from_us(us: u64) -> Self {
         Self(Duration::from_micros(us))
     }
 
-    /// Creates a duration from milliseconds.
+    /// Creates a duration from milliseconds. Scenario files write this unit as `ms`.
     pub const fn from_ms(ms: u64) -> Self {
         Self(Duration::from_millis(ms))
     }
 
-    /// Returns the duration in nanoseconds.
+    /// Returns the duration in nanoseconds, or `u64::MAX` if it does not fit.
     pub fn ns(self) -> u64 {
         u64::try_from(self.0.as_nanos()).unwrap_or(u64::MAX)
     }
@@ -37,12 +37,12 @@ impl Span {
         self.0
     }
 
-    /// Returns whether the duration is zero.
+    /// Returns whether the duration is zero, which switches off settings such as `rest` and `reap_after`.
     pub const fn is_zero(self) -> bool {
         self.0.is_zero()
     }
 
-    /// The same as [`Self::is_zero`], but with the signature that serde needs.
+    /// Works like [`Self::is_zero`], but has the signature that serde needs.
     pub(super) const fn is_zero_ref(&self) -> bool {
         self.0.is_zero()
     }
@@ -134,7 +134,7 @@ impl Probability {
         Chance::from_probability(value).map(|chance| Self(value, chance))
     }
 
-    /// Returns the probability as a number.
+    /// Returns the probability as a number from 0 to 1.
     pub const fn value(self) -> f64 {
         self.0
     }

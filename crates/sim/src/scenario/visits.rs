@@ -1,4 +1,4 @@
-//! Visits at fixed times. Shrunk scenarios list them, instead of a random workload.
+//! Defines visits at fixed times. Shrunk scenarios list them, instead of a random workload.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,14 +9,14 @@ use super::{Span, count, is};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct VisitSpec {
-    /// The time of the visit.
+    /// The time at which the visit is due, counted from the start of the run.
     pub at: Span,
     /// The number of the client, counted from 1.
     pub client: u32,
     /// The number of the cart, or other key, counted from 0.
     #[serde(alias = "key")]
     pub cart: u32,
-    /// The action of the visit.
+    /// The action of the visit. The default is `add`.
     #[serde(default)]
     pub does: VisitAction,
     /// The number of the item to remove, counted from 0. The items are sorted, oldest first.
@@ -37,18 +37,18 @@ pub struct VisitSpec {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VisitAction {
-    /// Reads the key and adds an item to it. In a register, the new value replaces what was read.
+    /// The client reads the key and adds an item to it. In a register, the new value replaces what was read.
     #[default]
     Add,
-    /// Adds an item without reading the key first, so that the write is concurrent with all others.
+    /// The client adds an item without reading the key first, so that the write is concurrent with all others.
     AddBlindly,
-    /// Reads the key and removes an item from it, or adds one if there is none.
+    /// The client reads the key and removes an item from it, or adds one if there is none.
     Remove,
-    /// Reads the key and deletes it.
+    /// The client reads the key and deletes it.
     Delete,
-    /// Only reads.
+    /// The client reads the key and writes nothing.
     Read,
-    /// Writes the key with the context that the client last saw, which may be old.
+    /// The client writes the key with the context that it last saw, which may be old.
     Update,
 }
 
@@ -89,14 +89,14 @@ pub struct CrashSpec {
 }
 
 impl RequestSpec {
-    /// Returns the nodes in this request.
+    /// Returns the node of the first attempt and, if the client crashes, the node of the repeated request.
     pub fn nodes_mut(&mut self) -> impl Iterator<Item = &mut u32> {
         std::iter::once(&mut self.node).chain(self.crash.as_mut().map(|crash| &mut crash.node))
     }
 }
 
 impl VisitSpec {
-    /// Returns the requests of this visit.
+    /// Returns the read and then the write, if the visit lists them.
     pub fn requests_mut(&mut self) -> impl Iterator<Item = &mut RequestSpec> {
         self.read.iter_mut().chain(self.write.iter_mut())
     }

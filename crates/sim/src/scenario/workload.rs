@@ -1,4 +1,4 @@
-//! The workload of a scenario: what the clients do, to which keys, and how often.
+//! Defines the workload of a scenario: what the clients do, to which keys, and how often.
 
 mod file;
 
@@ -21,7 +21,7 @@ pub struct WorkloadSpec {
     pub keys: u32,
     /// The number of buckets. The keys are distributed evenly over them.
     pub buckets: u32,
-    /// Determines when clients make their visits.
+    /// The timing of the visits: a closed or an open loop.
     pub arrivals: ArrivalSpec,
     /// The popularity of the keys. `None` stands for the default of the workload's kind.
     pub popularity: Option<PopularitySpec>,
@@ -112,7 +112,8 @@ pub enum PopularitySpec {
     },
     /// The first keys get most of the visits. `keys` is their share of all keys, and `operations` that of the visits.
     Hotspot { keys: Probability, operations: Probability },
-    /// The same as `zipfian`, but newer keys are more popular. The key that was inserted last is the first one.
+    /// Popularity follows Zipf's law as in `zipfian`, but newer keys are more popular. The last inserted key ranks
+    /// first.
     Latest {
         #[serde(default = "PopularitySpec::default_theta")]
         theta: f64,
@@ -182,7 +183,7 @@ impl KindSpec {
 }
 
 impl WorkloadSpec {
-    /// Returns the popularity of the keys, including the default.
+    /// Returns the popularity that the scenario sets, or else the default of the workload's kind.
     pub fn popularity(&self) -> PopularitySpec {
         self.popularity.clone().unwrap_or_else(|| self.kind.default_popularity())
     }

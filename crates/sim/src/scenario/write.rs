@@ -10,7 +10,8 @@ const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", 
 impl Scenario {
     /// Returns the text of a scenario file. Reading it gives this scenario again, without `museum`.
     pub fn to_file(&self) -> String {
-        // A `Table` has no integers from 2^63 on. The seed is written separately, and so high limits have no effect.
+        // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
+        // reaches.
         let mut scenario = Self { seed: None, ..self.clone() };
         let (cluster, expect) = (&mut scenario.cluster, &mut scenario.expect);
         let limits = [&mut cluster.hint_bytes_max, &mut expect.diverged_keys_max].into_iter();

@@ -1,5 +1,5 @@
-//! The time limit of clients. Only a paused node can exceed it: any other node responds in time, or the connection
-//! breaks.
+//! Enforces the time limit of clients. Only a paused node can exceed it: any other node responds in time, or the
+//! connection breaks.
 
 use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;

@@ -1,4 +1,4 @@
-//! The clocks of each node. They differ from the simulator's true time by an offset and a drift.
+//! Simulates the clocks of each node. They differ from the simulator's true time by an offset and a drift.
 
 use cartwheel_core::time::{Instant, Now, WallTime};
 

@@ -1,4 +1,4 @@
-//! The second phase of a run: without faults, the cluster must converge until no work is pending and replicas agree.
+//! Runs the second phase: without faults, the cluster must converge until no work is pending and replicas agree.
 
 use std::collections::BTreeSet;
 use std::iter;

@@ -1,4 +1,4 @@
-//! Copy processes: a second process with the name of a running node, on a copy of its disk.
+//! Simulates copy processes. Such a process has the name of a running node, and runs on a copy of that node's disk.
 //!
 //! Peers accept only one of the two processes, by [`PeerAdmission`], like the driver of a real node. While they hear
 //! from the original, they reject the copy, which must do no harm. If the original has been silent for too long, a peer
@@ -28,7 +28,7 @@ const RECONNECT_NS: u64 = 500_000_000;
 #[derive(Debug, Default)]
 pub(super) struct CopyProcesses {
     by_node: BTreeMap<u32, CopyProcess>,
-    /// For each peer, the processes from which it accepts connections. Only tracked while a copy process runs.
+    /// The processes from which each peer accepts connections. They are tracked only while a copy process runs.
     callers: BTreeMap<u32, PeerAdmission>,
     started: u32,
 }

@@ -1,4 +1,4 @@
-//! A simulated disk. A crash loses unsynced updates, and faults can wipe or damage it. It has no timing of its own.
+//! Simulates a disk, without any timing. A crash loses unsynced updates, and faults can wipe or damage the disk.
 //!
 //! Updates take effect in the order of their tickets, through the core's own [`Update::apply`]. A sync makes everything
 //! durable that had taken effect when it began. Later updates wait for the next sync, as in the committer of a real
@@ -35,7 +35,7 @@ pub struct Disk {
     records: BTreeMap<Key, Record>,
     /// A hash tree for each partition that has, or had, records.
     trees: BTreeMap<Partition, MerkleTree>,
-    /// True if the hash trees match the records. [`wrong_trees`](Self::wrong_trees) has found this since the last change.
+    /// The hash trees match the records: [`wrong_trees`](Self::wrong_trees) has checked this since the last change.
     has_right_trees: Cell<bool>,
     partitions: u32,
     /// The keys that have only tombstones and no hints.
@@ -278,7 +278,7 @@ impl Disk {
         self.log.written()
     }
 
-    /// Returns the number of updates of which the node knows that they are durable.
+    /// Returns the number of updates that the node knows to be durable.
     pub fn durable_commits(&self) -> u64 {
         self.log.known_synced()
     }

@@ -1,7 +1,7 @@
-//! Random numbers for single events: messages, client requests and disk operations.
+//! Derives the random numbers of single events: messages, client requests and disk operations.
 //!
-//! A stream gives out its numbers in order. If a link drew from one, a message less would change the numbers of all
-//! later ones. Failures that need a rare coincidence would then disappear, and no run could be shrunk.
+//! A stream gives out its numbers in order. If a link drew from a stream, one message fewer would change the numbers of
+//! all later messages. Failures that need a rare coincidence would then disappear, and no run could be shrunk.
 //!
 //! Here, the numbers of an event depend only on what the event is. For a message, that is its link, its kind, its key,
 //! the tenth of a second in which it is sent, and the number of similar messages in that time. Disk operations and
@@ -36,11 +36,11 @@ pub enum DiskWork {
     ScanTombstones,
     Names,
     SaveCluster,
-    /// Decides whether an operation fails.
+    /// The decision whether an operation fails.
     Fail,
-    /// Decides which unsynced data a crash leaves.
+    /// The choice of the unsynced data that survives a crash.
     Crash,
-    /// Decides which part of the disk is damaged.
+    /// The choice of the part of the disk that a fault damages.
     Damage,
     Occupied,
     Scan,
@@ -83,8 +83,9 @@ pub struct EventSeeds {
 }
 
 impl EventSeeds {
-    /// The length of an interval, in which only their order tells equal events apart. In longer ones, more messages
-    /// about a key could change each other's numbers. In shorter ones, more numbers would change with the time.
+    /// The length of an interval. Within an interval, equal events differ only by their order. With longer intervals,
+    /// more messages about a key could change each other's numbers. With shorter ones, more numbers would change with
+    /// the time.
     const INTERVAL_NS: u64 = 100_000_000;
 
     pub fn new(streams: Streams) -> Self {
@@ -101,7 +102,8 @@ impl EventSeeds {
 
     /// Returns the seed of a reply of some kind to the request with the seed `request`.
     ///
-    /// The time of the reply does not matter for its seed, because it depends on everything else that the node did.
+    /// The seed does not depend on the time of the reply, because that time depends on everything else that the node
+    /// did.
     pub fn reply_seed(&mut self, now_ns: u64, request: EventSeed, kind: u8) -> EventSeed {
         let event = mix(request.0, u64::from(kind));
         self.next_seed(now_ns, event)

@@ -138,7 +138,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Loses the records of some keys on the disk of `node`. `lose` does it for one, and returns whether it was there.
+    /// Loses the records of `keys` on the disk of `node`. `lose` loses one record, and returns whether it existed.
     fn lose_records(&mut self, node: u32, keys: &[u32], lose: fn(&mut Disk, &Key) -> bool, counter: Counter) {
         for key in keys {
             let key = self.clients.keys()[*key as usize].clone();
@@ -201,7 +201,8 @@ impl Simulator<'_> {
         }
     }
 
-    /// Adds `fault` to the links between different nodes that `is_selected`. It gets nodes that are counted from 1.
+    /// Adds `fault` to each link between different nodes for which `is_selected` returns true. `is_selected` gets node
+    /// numbers that start at 1.
     fn fail_links(
         &mut self,
         counter: Counter,

@@ -1,5 +1,6 @@
-//! Clients that list all keys of a bucket, or all buckets. During the first phase of the run, listings start at regular
-//! intervals. When the cluster has converged, everything is listed once more. `oracle/listing.rs` checks the results.
+//! Simulates clients that list all keys of a bucket, or all buckets. During the first phase of the run, listings start
+//! at regular intervals. When the cluster has converged, everything is listed once more. `oracle/listing.rs` checks the
+//! results.
 
 use std::collections::BTreeMap;
 

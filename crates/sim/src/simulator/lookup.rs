@@ -1,11 +1,11 @@
-//! A hash map that hides its iteration order, so that the order cannot influence a run. Oracles only need look-ups.
+//! Provides a hash map that hides its iteration order, so that it cannot influence a run. Oracles only need look-ups.
 //!
 //! The hash function has no random key, so the map also takes the same time in every run.
 
 #[expect(clippy::disallowed_types, reason = "its order stays in here")]
 type Map<K, V> = std::collections::HashMap<K, V, rustc_hash::FxBuildHasher>;
 
-/// Values by key. Their order is not visible.
+/// A hash map whose order is not visible.
 #[derive(Clone, Debug)]
 pub struct Lookup<K, V>(Map<K, V>);
 
@@ -41,7 +41,8 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.clear();
     }
 
-    /// Removes the entries for which `keep` returns false. They come in no order, so only its arguments may matter.
+    /// Removes the entries for which `keep` returns false. Their order is arbitrary, so `keep` must depend only on its
+    /// arguments.
     pub fn retain(&mut self, keep: impl FnMut(&K, &mut V) -> bool) {
         self.0.retain(keep);
     }

@@ -1,4 +1,4 @@
-//! The nemesis: injects random faults, within the limits of what the cluster must survive.
+//! Injects random faults, within the limits of what the cluster must survive.
 
 mod follow_up;
 
@@ -51,7 +51,7 @@ impl Budget {
         Self { lossy_nodes_max, ..of_cluster }
     }
 
-    /// Checks whether `node` may lose data. If so, the budget counts it as a node that has.
+    /// Checks whether `node` may lose data. If so, the budget counts it as a node that has lost data.
     pub fn may_lose_data(&mut self, node: u32) -> bool {
         if self.lossy_nodes.contains(&node) {
             return true;

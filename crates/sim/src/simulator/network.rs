@@ -1,4 +1,4 @@
-//! The network: directed links between nodes, with latency, loss, duplication, reordering and faults.
+//! Simulates the network: directed links between nodes, with latency, loss, duplication, reordering and faults.
 
 mod message_role;
 mod pending_requests;

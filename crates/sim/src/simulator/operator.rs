@@ -1,4 +1,4 @@
-//! Operators: they start new nodes and change the membership of the cluster. They repeat each step until it succeeds.
+//! Simulates operators, who start new nodes and change the cluster's members. They repeat each step until it succeeds.
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, Departure, MemberStatus, Plan, PlanError, Share};

@@ -96,7 +96,7 @@ pub(crate) struct Oracle {
     hints: HintOracle,
     data_types: DataTypeOracle,
     siblings: SiblingOracle,
-    /// Only in runs whose buckets keep a single value.
+    /// This oracle exists only in runs whose buckets keep a single value.
     undo: Option<UndoOracle>,
     listing: ListingOracle,
     contexts: ContextOracle,
@@ -109,7 +109,7 @@ pub(crate) struct Oracle {
     requests: Lookup<WriteId, RequestId>,
     /// Reads of a node's own disk for its clients, each with its time and key.
     local_reads: Lookup<(NodeId, Ticket), (u64, Key)>,
-    /// `true` while the node is handling a request of a peer. Its reads are then not for its own clients.
+    /// The node is handling a request of a peer. Its reads are then not for its own clients.
     is_serving_peer: bool,
     last_inspection_ns: u64,
     inspections: usize,
@@ -146,7 +146,6 @@ impl Oracle {
         }
     }
 
-    /// `node` (counted from 0) starts.
     pub fn on_start(&mut self, node: u32, start: NodeStart) {
         self.dots.on_start(node + 1, start);
         self.once_per_request.on_start(node + 1);
@@ -530,7 +529,8 @@ impl Oracle {
         self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
     }
 
-    /// Inspects the disks if it is time: all for hints, and the next one for its hash trees. Returns whether it was.
+    /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. Returns
+    /// whether an inspection was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
         if snapshot.at_ns < self.last_inspection_ns + INSPECTION_INTERVAL_NS {
             return false;

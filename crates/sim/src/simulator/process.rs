@@ -1,4 +1,4 @@
-//! One simulated process of a node: the protocol core, its disk and its clocks.
+//! Simulates the process of a node: the protocol core, its disk and its clocks.
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::MemberStatus;
@@ -36,7 +36,7 @@ pub(crate) struct Process {
     store_ids: Stream,
     pub started_ns: u64,
     pub paused_until_ns: u64,
-    /// The end of the latest crash or restart. 0 while the node runs.
+    /// The end of the latest crash or restart. It is 0 while the node runs.
     pub down_until_ns: u64,
     pub crash_loop_until_ns: u64,
     pub disk_errors: DiskErrors,
@@ -52,7 +52,7 @@ pub(crate) struct Process {
     timer_for: Option<Instant>,
 }
 
-/// The errors of a disk. `(until_ns, one_in)`: until this time, one in `one_in` operations of this kind fails.
+/// The errors of a disk. In each pair `(until_ns, one_in)`, one in `one_in` operations fails until the time `until_ns`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DiskErrors {
     pub reads: (u64, u32),
@@ -247,7 +247,6 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
 }
 
 impl Simulator<'_> {
-    /// Starts a node that is down.
     pub(super) fn start(&mut self, node: u32) {
         if self.processes[node as usize].renew_store() {
             self.count(Counter::StoresRenewed);

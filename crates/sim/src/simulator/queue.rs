@@ -1,4 +1,4 @@
-//! The event queue: a heap ordered by time. Events of the same time keep the order in which they were scheduled.
+//! Orders the events by time, in a heap. Events of the same time keep the order in which they were scheduled.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -57,12 +57,10 @@ impl<E> Queue<E> {
         self.heap.is_empty()
     }
 
-    /// Returns the time of the next event.
     pub fn next_time(&self) -> Option<u64> {
         self.heap.peek().map(|Reverse(entry)| entry.at())
     }
 
-    /// Removes and returns the next event.
     pub fn pop(&mut self) -> Option<E> {
         let Reverse(entry) = self.heap.pop()?;
         Some(self.events.remove(entry.slot()))

@@ -88,7 +88,7 @@ impl Recorder {
         (step.keys, step.request, step.text) = (keys, request, text);
     }
 
-    /// Records a message to a peer. `arrivals` are those of its copies: none if it is lost, two if it is duplicated.
+    /// Records a message to a peer. `arrivals` has a time for each copy: none if it is lost, two if it is duplicated.
     pub fn record_send(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

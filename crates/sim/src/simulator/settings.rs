@@ -1,4 +1,4 @@
-//! Operators that change bucket properties and types, each at the node that the scenario names.
+//! Simulates operators who change bucket properties and types, each at the node that the scenario names.
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::membership::{Bucket, PlanError, Props, TypeError};

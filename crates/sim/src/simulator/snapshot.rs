@@ -100,7 +100,7 @@ impl Simulator<'_> {
         self.converged || is_time_up || self.queue.is_empty()
     }
 
-    /// Returns the time at which the run ended. Only valid if the run is over.
+    /// Returns the time at which the run ended. The result is only valid if the run is over.
     fn end_ns(&self) -> u64 {
         if self.converged { self.now } else { self.time_limit_ns() }
     }

@@ -1,4 +1,4 @@
-//! Random numbers. One seed is split into a ChaCha stream for each component.
+//! Provides random numbers. One seed is split into a ChaCha stream for each component.
 //!
 //! A component draws only from its own stream, so that one more client does not change the numbers of all other
 //! components. Messages and disk operations use no stream: their numbers depend on what the event is (see `event_seeds.rs`).
@@ -96,7 +96,8 @@ impl<R: Rng> Stream<R> {
         self.0.next_u64()
     }
 
-    /// Draws a number below `bound`, or 0 if it is 0. By multiply-shift, the bias is below 2^-32 for bounds below 2^32.
+    /// Draws a number below `bound`, or 0 if `bound` is 0. It multiplies and shifts, so the bias is below 2^-32 for
+    /// bounds below 2^32.
     pub fn below(&mut self, bound: u64) -> u64 {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
@@ -162,7 +163,8 @@ pub fn mix(seed: u64, word: u64) -> u64 {
     scatter(seed.wrapping_add(GOLDEN) ^ word.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }
 
-/// Mixes the bits: each bit of the result depends on every one of the input. (Stafford's variant 13 of MurmurHash3.)
+/// Mixes the bits, so that each bit of the result depends on every bit of the input. This is Stafford's variant 13 of
+/// MurmurHash3.
 fn scatter(mut bits: u64) -> u64 {
     bits = (bits ^ (bits >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     bits = (bits ^ (bits >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

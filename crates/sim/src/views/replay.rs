@@ -1,4 +1,4 @@
-//! The state of a run at a given time: all records, hints and views of the cluster, and messages under way.
+//! Describes the state of a run at a given time: all records, hints and views of the cluster, and messages under way.
 
 mod text;
 
@@ -12,11 +12,11 @@ use crate::scenario::Span;
 /// Selects the part of the state to show.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Question {
-    /// The time. `None`: the end of the run.
+    /// The time of the state to show. `None`: the state is that at the end of the run.
     pub until: Option<Span>,
     /// The key, such as `carts/cart-1`. The short form `cart-1` is enough if only one bucket has such a key.
     pub key: Option<String>,
-    /// The node, such as `n3`. `None`: all nodes.
+    /// The node, such as `n3`. `None`: all nodes are shown.
     pub node: Option<String>,
 }
 
@@ -39,7 +39,7 @@ fn nodes_to(last: u32) -> String {
     if last == 1 { "n1".into() } else { format!("n1 to n{last}") }
 }
 
-/// Lists `names`. Of a long list, only the first and the last name.
+/// Lists `names`. If the list is long, only the first and the last name appear.
 fn abbreviate(names: &[String]) -> String {
     const NAMED_MAX: usize = 6;
     match names {
@@ -88,7 +88,6 @@ pub struct KeyPlace {
     pub fallbacks: Vec<String>,
 }
 
-/// The copies of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyCopies {
     pub key: String,
@@ -98,7 +97,6 @@ pub struct KeyCopies {
     pub agrees: bool,
 }
 
-/// The state of one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NodeState {
     pub node: String,
@@ -170,7 +168,6 @@ pub struct View {
 }
 
 impl View {
-    /// Returns the view of `node`.
     pub fn of(node: &Node) -> Self {
         let status = node.status();
         let (suspected, down) = (status.suspected(), status.down());

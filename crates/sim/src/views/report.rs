@@ -1,4 +1,4 @@
-//! The report of a simulated run.
+//! Defines the report of a simulated run, and compares it with the expectations of the scenario.
 
 pub mod page;
 mod requests;
@@ -20,12 +20,12 @@ use crate::views::timeline::TimelineEntry;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violations {
     pub count: u64,
-    /// Describes the first violations, in one sentence each. There are at most [`Violations::EXAMPLES_MAX`].
+    /// One sentence for each of the first violations. There are at most [`Violations::EXAMPLES_MAX`].
     pub examples: Vec<String>,
 }
 
 impl Violations {
-    /// The maximum number of examples.
+    /// The limit for `examples`. Further violations are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 }
 
@@ -36,7 +36,7 @@ pub type Broken = Violations;
 /// One expectation of the scenario, with the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
-    /// Describes the expected and the actual value.
+    /// A description of the expected and the actual value.
     pub what: String,
     pub holds: bool,
 }
@@ -47,7 +47,7 @@ pub struct Report {
     pub scenario: String,
     pub seed: u64,
     pub flaw: Option<String>,
-    /// `green` if the run found no problem, or else `red`.
+    /// The verdict is `green` if the run found no problem, or else `red`.
     pub verdict: String,
     /// A hash of everything that happened. Two runs are identical if their digests are.
     pub trace_digest: String,
@@ -134,7 +134,7 @@ impl Report {
         lost.chain(diverged).chain(broken).chain(unfinished).collect()
     }
 
-    /// Returns the value of `counter`.
+    /// Returns the value of `counter`, which is 0 if the event never happened.
     pub fn count(&self, counter: Counter) -> u64 {
         self.counters.get(&counter).copied().unwrap_or(0)
     }

@@ -1,4 +1,4 @@
-//! The course of a run over simulated time: the latency of client requests, and the amount of background work.
+//! Records the course of a run over simulated time: the latency of client requests, and the amount of background work.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +9,7 @@ pub struct TimelineEntry {
     pub from_ms: u64,
     /// The number of client requests that succeeded in the interval.
     pub requests: u64,
-    /// The 99th percentile of their latencies, retries included, in microseconds. `None` if no request succeeded.
+    /// The 99th percentile of their latencies, retries included, in microseconds. `None`: no request succeeded.
     pub p99_us: Option<u64>,
     /// The number of records that background work moved: delivered hints and keys repaired by anti-entropy.
     pub background_records: u64,

@@ -1,4 +1,4 @@
-//! Traces of runs. Every run has a digest: one hash of all inputs of all nodes. Recordings are made on request.
+//! Traces runs. Every run has a digest: one hash of all inputs of all nodes. Recordings are made on request.
 
 mod chrome;
 mod datatype;

@@ -1,4 +1,4 @@
-//! The workload sections of scenario files. Each kind has its own, with shared and specific settings.
+//! Defines the workload sections of scenario files. Each kind has its own section, with shared and specific settings.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! The recent updates of a simulated disk, in the journal that real nodes write. Its directory can lose power.
+//! Stores the recent updates of a simulated disk in the journal that real nodes write. Its directory can lose power.
 //!
 //! A batch of the journal contains only the numbers of its updates. This module keeps the updates themselves, each with
 //! the record that it replaced, to undo those that a restart does not find. Old ones are in tables, which lose nothing.
@@ -101,7 +101,7 @@ impl Log {
         self.written
     }
 
-    /// Returns the number of the last update of which the node knows that it is durable.
+    /// Returns the number of the last update that the node knows to be durable.
     pub fn known_synced(&self) -> u64 {
         self.before_doubtful_batch.unwrap_or(self.synced)
     }

@@ -1,4 +1,4 @@
-//! Follow-up faults: the next fault can strike the same node soon, for example during its recovery from a crash.
+//! Draws follow-up faults, which strike the same node soon after a fault, for example during its recovery from a crash.
 
 use super::Nemesis;
 use crate::scenario::{Fault, FaultKind, Span};

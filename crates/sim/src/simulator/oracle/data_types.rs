@@ -29,7 +29,7 @@ const UNKNOWN_MAX: usize = 14;
 #[derive(Debug, Default)]
 pub struct DataTypeOracle {
     dots: BTreeMap<RequestId, BTreeSet<Dot>>,
-    /// `true` if all homes of a key must hold the same value at the end.
+    /// All homes of a key must hold the same value at the end.
     converges: bool,
 }
 

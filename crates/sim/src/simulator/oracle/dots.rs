@@ -36,7 +36,8 @@ pub struct DotOracle {
     starts: BTreeMap<u32, NodeStart>,
     issued: Lookup<(Key, Dot), (RequestId, u64)>,
     last: Lookup<(Key, Actor), u64>,
-    /// Skips the check that an actor belongs to its node, which some planted bugs break. Other checks must detect them.
+    /// The oracle does not check that an actor belongs to its node. Some planted bugs break that rule, and other checks
+    /// must detect them.
     ignores_owners: bool,
 }
 

@@ -64,7 +64,7 @@ impl HandoffOracle {
         self.check_last_copy(snapshot, removal, findings);
     }
 
-    /// A node deletes the hint for `home`. `is_gone`: it drops the record too.
+    /// Checks the deletion of the hint for `home`. If `is_gone` is set, the node drops the record too.
     pub fn on_hint_deleted(
         &self,
         snapshot: &ClusterSnapshot<'_>,
@@ -84,7 +84,8 @@ impl HandoffOracle {
         }
     }
 
-    /// A home drops a tombstone. Outdated disks do not count until their nodes serve, because these detect them.
+    /// Checks that a home may drop a tombstone. An outdated disk counts only once its node serves, because until then
+    /// the node can still detect that the disk is outdated.
     pub fn on_reaped(
         snapshot: &ClusterSnapshot<'_>,
         removal: Removal<'_>,

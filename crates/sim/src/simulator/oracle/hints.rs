@@ -21,7 +21,7 @@ pub struct DeliveryLimit {
     attempt_ns: u64,
     attempts: u64,
     page_ns: u64,
-    /// The time for one record while background work is throttled to its minimum rate. Zero if it is never throttled.
+    /// The time for one record while background work is throttled to its minimum rate. It is zero without throttling.
     record_ns: u64,
 }
 
@@ -81,7 +81,7 @@ struct FoundHint {
     home: NodeId,
     key: Key,
     state: Digest,
-    /// The time since which nothing has prevented the delivery. `None` if something prevents it now.
+    /// The time since which nothing has prevented the delivery. `None`: something prevents it now.
     deliverable_since: Option<u64>,
     limit_ns: u64,
 }

@@ -19,7 +19,7 @@ use crate::scenario::Scenario;
 
 #[derive(Debug, Default)]
 pub struct HintsSufficeOracle {
-    /// The longest time that a put may continue after its response. `None` if the promise does not apply to this run.
+    /// The longest time that a put may continue after its response. `None`: the promise does not apply to this run.
     put_duration_max_ns: Option<u64>,
     /// Acknowledged puts that may still continue, oldest first.
     running: VecDeque<AckedPut>,

@@ -106,7 +106,7 @@ impl ListingOracle {
         }
     }
 
-    /// A node has updated its record of `key`. `is_found`: the record now has a value.
+    /// A node has updated its record of `key`. If `is_found` is set, the record now has a value.
     pub fn on_key_changed(&mut self, key: &Key, is_found: bool) {
         for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
             if is_found {
@@ -143,7 +143,7 @@ impl ListingOracle {
 }
 
 impl ActiveListing {
-    /// `asks_first_homes`: no first home can have exceeded its time.
+    /// Checks the entries of a finished listing. `asks_first_homes` is true if no first home can have timed out.
     fn check(
         &self,
         snapshot: &ClusterSnapshot<'_>,

@@ -1,7 +1,8 @@
 //! Checks the promise `OncePerRequest`: a coordinator issues at most one dot for a request.
 //!
 //! - Between two starts, a node issues at most one dot for a request, and none if its record has the version already.
-//! - A node coordinates a request only if the client asked it, or a node that the client had asked and that does not.
+//! - A node coordinates a request only if the client asked it, or if a node that the client had asked forwarded the
+//!   request without coordinating it.
 //!
 //! The core can promise this only while the record remembers the request: not if a fault removed the key, if a fallback
 //! handed its copy over, or if a past was pruned. A client may also retry at a node that does not know of the first

@@ -42,7 +42,8 @@ struct AckedWrites {
     n: u8,
     /// Any one of the writes. The oracle needs it to look up the others in the ground truth.
     example: Option<WriteId>,
-    /// The writes by the number of homes that acknowledged them: in the worse set, if a put had to reach two.
+    /// The writes by the number of homes that acknowledged them. If a put had to reach two sets of homes, the lower
+    /// number counts.
     by_homes: Vec<WriteSet>,
 }
 
@@ -125,7 +126,8 @@ impl OverlapOracle {
         });
     }
 
-    /// A fault destroyed data. The acknowledged writes of `key` may be lost, or of all keys if it is `None`.
+    /// A fault destroyed data. The acknowledged writes of `key` may be lost. If `key` is `None`, this applies to all
+    /// keys.
     pub fn on_data_lost(&mut self, key: Option<&Key>) {
         let is_lost = |of: &Key| key.is_none_or(|key| key == of);
         self.acked.retain(|of, _| !is_lost(of));

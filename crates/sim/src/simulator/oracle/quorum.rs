@@ -50,7 +50,7 @@ pub struct QuorumNeeds {
     pub total: usize,
     /// The minimum number of homes among these nodes.
     pub homes: usize,
-    /// `true` if fallbacks count.
+    /// Fallbacks count towards the quorum.
     pub sloppy: bool,
 }
 

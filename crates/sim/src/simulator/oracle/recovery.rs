@@ -1,5 +1,5 @@
 //! Checks a part of the promise `QuorumTruth`: a home that has lost its disk must not reply that it has no record of a
-//! key before it has fetched the partition again. The node that asks would take that for knowledge.
+//! key before it has fetched the partition again. The node that asks would conclude that the key does not exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,7 +33,7 @@ impl RecoveryOracle {
         self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
     }
 
-    /// `node` has an old copy of its disk. It may reply what the copy contains.
+    /// `node` has an old copy of its disk. It may reply with the contents of that copy.
     pub fn on_disk_restored(&mut self, node: NodeId) {
         self.0.remove(&node);
     }

@@ -26,7 +26,7 @@ pub struct ReplicaRequest {
     /// The time at which the request was first sent.
     pub at_ns: u64,
     pub key: Key,
-    /// The state to store. `None` for a read.
+    /// The state to store. `None`: the request is a read.
     pub state: Option<Siblings>,
     pub acknowledged_by: Vec<NodeId>,
 }

@@ -19,7 +19,7 @@ pub struct StaleReads {
     acked: Lookup<Key, Arc<WriteSet>>,
     gets: Lookup<(NodeId, CallId), (Key, Arc<WriteSet>)>,
     count: u64,
-    /// Later gets are not those of clients, and do not count.
+    /// All clients have stopped. Later gets come from the simulator, and do not count.
     are_clients_done: bool,
 }
 

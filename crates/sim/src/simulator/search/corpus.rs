@@ -37,12 +37,12 @@ pub struct KeptScenario {
     pub scenario: Arc<Scenario>,
     /// A counter and an exponent: the counter reached at least this power of two.
     pub first_to: (Counter, u32),
-    /// `true` if this campaign has found the scenario, rather than an earlier one.
+    /// This campaign has found the scenario, rather than an earlier campaign.
     pub is_new: bool,
 }
 
 impl KeptScenario {
-    /// Returns the name of the scenario's file.
+    /// Returns the name under which [`Corpus::write_new`] stores the scenario.
     pub fn file_name(&self) -> String {
         let (counter, power) = self.first_to;
         format!("{}-{}.toml", counter.name(), 1_u64 << power)

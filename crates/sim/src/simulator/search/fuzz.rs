@@ -45,7 +45,7 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// All seeds.
+    /// The only part of a campaign that is not divided. It contains all seeds.
     pub const WHOLE: Self = Self { shard: 1, of: 1 };
 
     /// Returns the seeds of `all` that belong to this part.

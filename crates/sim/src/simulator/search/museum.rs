@@ -1,5 +1,6 @@
-//! The museum: planted bugs, modelled on real bugs of similar systems. Each planted bug has a scenario that is green
-//! without the bug and red with it. The general swarm, which has no special scenario for any bug, must find it too.
+//! Runs the museum: planted bugs, modelled on real bugs of similar systems. Each planted bug has a scenario that is
+//! green without the bug and red with it. The general swarm, which has no special scenario for any bug, must find it
+//! too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;

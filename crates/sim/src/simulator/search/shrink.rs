@@ -1,4 +1,4 @@
-//! Shrinking: turns a failing run into the smallest scenario that fails in the same way.
+//! Turns a failing run into the smallest scenario that fails in the same way.
 //!
 //! First, the run becomes an explicit scenario ([`run_and_spell_out`]): all visits and faults are data. The remaining
 //! random numbers depend only on their event, so removing a visit does not change those of all others.
@@ -22,7 +22,7 @@ use crate::{run, run_and_spell_out};
 
 pub use symptom::Symptom;
 
-/// The result of shrinking.
+/// The smallest failing scenario that [`shrink()`] has found, and the work that the search took.
 #[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {

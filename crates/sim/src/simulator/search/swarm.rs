@@ -1,4 +1,4 @@
-//! The general swarm: each seed draws its own cluster, network, workload and faults, so that rare combinations are
+//! Draws the general swarm: each seed has its own cluster, network, workload and faults, so that rare combinations are
 //! tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults at once.
 
 mod bucket_replicas;
@@ -109,7 +109,8 @@ fn switch_off(drawn: u64, cluster: &mut ClusterSpec) {
     }
 }
 
-/// Returns the scenario of `seed` with a counter, sets or maps as its workload, which exclude deletes and one value.
+/// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
+/// buckets with a single value.
 pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = scenario(seed);
     let of = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map][(seed % 3) as usize];

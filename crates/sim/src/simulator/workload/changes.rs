@@ -1,4 +1,4 @@
-//! The changes that clients make to data types. They depend only on the request ids, so they survive shrinking.
+//! Chooses the changes that clients make to data types. They depend only on the request ids, so they survive shrinking.
 
 use bytes::Bytes;
 use cartwheel_core::Answer;
@@ -25,7 +25,7 @@ pub struct Change {
     pub op: Op,
     /// The context that the client sent, if the change needs one.
     pub context: Option<Context>,
-    /// `true` if the change was acknowledged. If `false`, it was refused or its outcome is unknown.
+    /// The change was acknowledged. Otherwise it was refused, or its outcome is unknown.
     pub is_acked: bool,
 }
 
@@ -34,7 +34,8 @@ pub struct Change {
 pub enum Effect {
     Count(Path, i64),
     Add(Path, Bytes),
-    /// Removes an element from a set, or all elements if none is given. It removes only what the client had seen.
+    /// The removal of an element from a set, or of all elements if none is given. It affects only what the client had
+    /// seen.
     Remove(Path, Option<Bytes>),
     Assign(Path, Bytes),
 }

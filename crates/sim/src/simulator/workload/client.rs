@@ -1,4 +1,4 @@
-//! The state of one client, and of the request that it is waiting for.
+//! Defines the state of one client, and of the request that it is waiting for.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -39,12 +39,12 @@ pub enum NextStep {
 #[derive(Debug)]
 pub struct Client {
     pub stream: Stream,
-    /// Determines when the client crashes.
+    /// The random numbers that determine when the client crashes.
     pub outages: Stream,
     pub arrivals: Arrivals,
     /// The keys that the client has to fill before its first visit.
     pub to_load: VecDeque<u32>,
-    /// `true` if the current visit fills a key. Its request does not count in the statistics.
+    /// The current visit fills a key. Its request does not count in the statistics.
     pub is_loading: bool,
     pub requests: u64,
     pub pending: Option<PendingRequest>,
@@ -71,7 +71,7 @@ pub struct PendingRequest {
     pub request: RequestId,
     pub attempts: u32,
     pub node: usize,
-    /// `true` if a node may have carried out a failed attempt.
+    /// A node may have carried out a failed attempt.
     pub maybe_done: bool,
     pub action: Action,
     pub sloppy: bool,

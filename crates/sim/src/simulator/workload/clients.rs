@@ -1,4 +1,4 @@
-//! The loop that all clients run: begin a visit, send requests, retry them, and record the outcome.
+//! Runs the loop of all clients: each begins a visit, sends requests, retries them, and records the outcome.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,7 +17,8 @@ use crate::scenario::{Counter, KindSpec, RequestSpec, VisitAction, VisitSpec, Wo
 use crate::simulator::streams::{Component, Streams};
 use crate::views::report::Requests;
 
-/// A visit that only reads replaces so many versions by one, because those of blind puts would accumulate.
+/// If a visit that only reads finds this many versions, it replaces them by one. Otherwise the versions of blind puts
+/// would accumulate.
 const VERSIONS_MAX: usize = 32;
 
 /// All clients, with their keys and what they have recorded.
@@ -27,7 +28,7 @@ pub struct Clients {
     pub(super) clients: Vec<Client>,
     pub(super) spec: WorkloadSpec,
     pub(super) nodes: usize,
-    /// `true` if the scenario lists the visits.
+    /// The scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
     pub(super) truth: Truth,
@@ -86,7 +87,7 @@ impl Clients {
         self.keyspace.keys()
     }
 
-    /// Returns the number of clients.
+    /// Returns the number of clients. The other methods identify a client by an index below this number.
     pub fn clients(&self) -> usize {
         self.clients.len()
     }
@@ -199,7 +200,8 @@ impl Clients {
         self.think(client, now_ns)
     }
 
-    /// `client` receives `result`, or `None` if it could not connect. If the request had `reached` a node, it broke.
+    /// Passes `result` to `client`, and returns the client's next step. If `result` is `None`, `reached` tells why:
+    /// either the connection broke after the request had reached a node, or the client could not connect.
     pub fn on_response(
         &mut self,
         client: usize,

@@ -1,4 +1,4 @@
-//! The keys of a workload, and the choice of a key for each visit.
+//! Creates the keys of a workload, and chooses a key for each visit.
 
 use cartwheel_core::Key;
 
@@ -20,7 +20,7 @@ pub struct Keyspace {
 #[derive(Debug)]
 enum Chooser {
     Uniform,
-    /// Contains the key of each rank.
+    /// The vector contains the key of each rank.
     Zipfian(Ranks, Vec<u32>),
     Hotspot(Probability, Probability),
     Latest(Ranks),
@@ -119,7 +119,7 @@ mod tests {
         let mut times = count_choices(&keyspace("ycsb = { clients = 1, keys = 50, rate = 1, mix = 'a' }"));
         assert!(times[0] < 3_000 && times.iter().all(|times| *times > 0), "{times:?}");
         times.sort_unstable();
-        // 1 / zeta(50, 0.99) = 1 / 4.6.
+        // The first rank has a share of 1 / zeta(50, 0.99) = 1 / 4.6.
         assert!((2_050..2_300).contains(&times[49]), "{times:?}");
     }
 

@@ -14,7 +14,7 @@ const INCREMENTS_MAX: usize = 256;
 pub struct Intent {
     pub does: VisitAction,
     pub reads: u32,
-    /// `true` if the visit goes to a key that does not exist yet.
+    /// The visit goes to a key that does not exist yet.
     pub inserts: bool,
 }
 

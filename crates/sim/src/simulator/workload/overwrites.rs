@@ -1,4 +1,4 @@
-//! Puts without a read. In buckets that keep a single value, such a put replaces everything that was there before.
+//! Accounts for puts without a read. In buckets that keep a single value, such a put replaces all earlier values.
 //!
 //! The checker reports every write as lost that no later client had seen. In these buckets that is too strict: a write
 //! that was acknowledged before the put began is overwritten, as both clients expect. It is lost only if the put began

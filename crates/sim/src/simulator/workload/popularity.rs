@@ -51,7 +51,7 @@ mod tests {
         let zeta: f64 = (1..=count).map(|rank| libm::pow(f64::from(rank), -theta)).sum();
         let is_near = |(rank, share): (u32, &f64)| {
             let expected = libm::pow(f64::from(rank), -theta) / zeta;
-            // Allows a difference of five standard deviations.
+            // Allow a difference of five standard deviations.
             let deviation = libm::sqrt(expected * (1.0 - expected) / f64::from(DRAWS));
             (share - expected).abs() <= 5.0 * deviation + 1e-9
         };
@@ -64,7 +64,7 @@ mod tests {
             assert!(follows_the_law(theta, count, 7), "theta {theta}, {count} ranks");
         }
         let head = shares(0.99, 1_000, 3)[0];
-        // 1 / zeta(1000, 0.99) = 1 / 7.73.
+        // The first rank has a share of 1 / zeta(1000, 0.99) = 1 / 7.73.
         assert!((0.126..0.133).contains(&head), "{head}");
     }
 

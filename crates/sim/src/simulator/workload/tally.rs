@@ -1,4 +1,4 @@
-//! Statistics of one kind of requests.
+//! Collects the statistics of one kind of requests.
 
 use cartwheel_core::ClientError;
 use hdrhistogram::Histogram;
@@ -39,7 +39,7 @@ impl AttemptFailure {
 
 impl Default for Tally {
     fn default() -> Self {
-        // Latencies of up to one hour, with three significant digits.
+        // The histogram holds latencies of up to one hour, with three significant digits.
         let latency_us = Histogram::new_with_bounds(1, 3_600_000_000, 3).expect("the bounds are valid");
         Self { failed: Failures::default(), latency_us }
     }

@@ -15,11 +15,11 @@ use crate::simulator::lookup::Lookup;
 /// All writes that clients have begun.
 #[derive(Debug, Default)]
 pub struct Truth {
-    /// Sorted by id. The ids count from 1.
+    /// The writes are sorted by id. The ids count from 1.
     writes: Vec<WriteRecord>,
     by_request: Lookup<RequestId, WriteId>,
     writes_by_key: BTreeMap<usize, Vec<WriteId>>,
-    /// `true` if the values are unknown. They then contain no ids of writes.
+    /// The values come from real clients, so they contain no ids of writes.
     is_unknown: bool,
     /// All changes of data types with their keys, in the order in which they ended.
     changes: Vec<(Change, Key)>,
@@ -40,7 +40,8 @@ struct WriteRecord {
     client: usize,
     /// The number of acknowledged writes of the same client to the same key when this write began.
     follows: usize,
-    /// The index of this write among the acknowledged ones of its client and key. `None` until it is acknowledged.
+    /// The index of this write among the acknowledged ones of its client and key. It is `None` until the
+    /// acknowledgement.
     acknowledged: Option<usize>,
 }
 
@@ -49,7 +50,7 @@ struct WriteRecord {
 pub struct WriteSet(Vec<u64>);
 
 impl WriteSet {
-    /// Adds a write.
+    /// Adds the write with the index `place` (see [`Truth::place`]).
     pub fn insert(&mut self, place: usize) {
         let word = place / 64;
         if self.0.len() <= word {
@@ -58,7 +59,7 @@ impl WriteSet {
         self.0[word] |= 1 << (place % 64);
     }
 
-    /// Returns whether the set contains a write.
+    /// Returns whether the set contains the write with the index `place` (see [`Truth::place`]).
     pub fn contains(&self, place: usize) -> bool {
         self.0.get(place / 64).is_some_and(|word| word >> (place % 64) & 1 == 1)
     }
@@ -102,7 +103,7 @@ impl Truth {
         self.changes.push((change, key));
     }
 
-    /// Returns all changes of data types.
+    /// Returns all changes of data types with their keys, in the order in which they ended.
     pub fn changes(&self) -> &[(Change, Key)] {
         &self.changes
     }
@@ -184,7 +185,7 @@ impl Truth {
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
     }
 
-    /// Returns whether `write` is a delete.
+    /// Returns whether `write` was begun as a delete of its key.
     pub fn is_delete(&self, write: WriteId) -> bool {
         self.get(write).is_some_and(|write| write.deletes)
     }

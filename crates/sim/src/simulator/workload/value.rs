@@ -1,4 +1,5 @@
-//! The format of the values that workloads write: the id of the write, and a set of numbers, such as cart items.
+//! Encodes the values that workloads write. Each contains the id of the write, and a set of numbers, such as cart
+//! items.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_check::WriteId;

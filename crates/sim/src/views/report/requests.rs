@@ -1,4 +1,4 @@
-//! Statistics of the clients' requests.
+//! Defines the statistics of the clients' requests.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,7 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Returns the total number of failed requests.
+    /// Returns the sum over all reasons.
     pub fn total(&self) -> u64 {
         self.by_reason().into_iter().map(|(_, count)| count).sum()
     }

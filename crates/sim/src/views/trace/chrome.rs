@@ -1,5 +1,5 @@
-//! The trace event format of Chrome, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a process, and all
-//! clients are another one. Messages are arrows, client requests are spans, and faults are instants.
+//! Writes the trace event format of Chrome, which Perfetto (<https://ui.perfetto.dev>) reads. Each node is a process,
+//! and all clients share another one. Messages are arrows, client requests are spans, and faults are instants.
 //!
 //! Arrows must begin and end in a slice, so all steps of a node at one time form a slice of at most a microsecond.
 

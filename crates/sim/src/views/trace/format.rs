@@ -1,4 +1,4 @@
-//! The formats for recordings.
+//! Selects the file format of a recording.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -19,7 +19,6 @@ pub enum Format {
 }
 
 impl Format {
-    /// All formats.
     pub const ALL: [Self; 3] = [Self::JsonLines, Self::Chrome, Self::Shiviz];
 
     /// Returns the name of the format on the command line.
@@ -59,7 +58,7 @@ impl fmt::Display for Format {
     }
 }
 
-/// The error for an unknown format name.
+/// The error of parsing a text that is not the [name](Format::name) of any format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownFormat;
 

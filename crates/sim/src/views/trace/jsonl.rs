@@ -1,4 +1,4 @@
-//! The format JSON Lines: one object for each step, in order. `docs/lab/inspecting.md` lists the fields.
+//! Writes the format JSON Lines: one object for each step, in order. `docs/lab/inspecting.md` lists the fields.
 
 use std::io::{self, Write};
 

@@ -109,7 +109,8 @@ impl TraceMerger {
         *self.nodes.entry(node).or_insert(next)
     }
 
-    /// Checks whether a step at `at_ns` may be shown, or necessary to describe one that follows within `before_ns`.
+    /// Checks whether a step at `at_ns` may be shown, or may be needed to describe a step that follows within
+    /// `before_ns`.
     pub fn may_show(&self, at_ns: u64, before_ns: u64) -> bool {
         (self.filter.from_ns.saturating_sub(before_ns)..=self.filter.until_ns).contains(&at_ns)
     }
@@ -124,7 +125,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, text, ..Step::new(at_ns, Lane::Node(node), what) });
     }
 
-    /// Adds the start of a node.
+    /// Adds the start of a node. The time since its last known step counts as downtime.
     pub fn add_start(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         if let Some(last) = self.last_ns.insert(node, at_ns) {
@@ -152,7 +153,7 @@ impl TraceMerger {
         self.hints.push((at_ns, node, hints));
     }
 
-    /// Adds an input of a node.
+    /// Adds an input that `node` received at `at_ns`, by its own clock.
     pub fn add_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
@@ -179,7 +180,7 @@ impl TraceMerger {
         }
     }
 
-    /// Adds an output of a node.
+    /// Adds an output that `node` returned at `at_ns`, by its own clock.
     pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
         match output {
@@ -226,7 +227,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, request, text, held, ..step });
     }
 
-    /// Adds the request of a client. When the client sent it is not known, so the time of its arrival is used.
+    /// Adds the request of a client. The time of sending is not known, so the time of arrival is used.
     fn add_request(&mut self, at: u64, node: u32, request: &ClientRequest) {
         if !self.is_shown(at, std::slice::from_ref(&request.key)) {
             return;
@@ -338,7 +339,7 @@ impl TraceMerger {
     /// Returns the smallest corrections of the clocks with which no message is received before it was sent. If there is
     /// no solution, returns only zeros, and true.
     fn offsets(&self, pairs: &[(usize, usize)]) -> (Vec<u64>, bool) {
-        // The shortest time that a message took between two nodes by their clocks. It can be negative.
+        // Find the shortest time that a message took between each two nodes, by their clocks. It can be negative.
         let mut shortest: BTreeMap<(u32, u32), i128> = BTreeMap::new();
         for &(sent, received) in pairs {
             let (message, MessageOutcome::Heard(at)) =

@@ -1,4 +1,4 @@
-//! The recording of a run: the steps of all nodes and clients, the messages between them, and the requests of clients.
+//! Defines the recording of a run: the steps of all nodes and clients, their messages, and the requests of clients.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::{ClientOp, ClientRequest, Key};
 use strum::{IntoStaticStr, VariantArray};
 
-/// The recording of one run.
+/// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]
 pub struct Recording {
     /// The number of nodes, including spare nodes.
@@ -29,7 +29,7 @@ pub struct Recording {
 }
 
 impl Recording {
-    /// Returns the number of steps.
+    /// Returns the number of steps of all nodes and clients together.
     pub fn steps(&self) -> usize {
         self.steps.len()
     }
@@ -91,7 +91,7 @@ pub(crate) struct Step {
     pub request: Option<RequestId>,
     /// A description. If it is empty, the text of the message applies.
     pub text: String,
-    /// For an update of a record: the counts after the update.
+    /// The counts after the step, if the step updated a record.
     pub held: Option<StoredCounts>,
 }
 

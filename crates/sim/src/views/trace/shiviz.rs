@@ -1,6 +1,6 @@
-//! The format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is a host, and each event
-//! has the vector clock of its host. Every event of a host increments the host's own entry. When a host receives a
-//! message, it first merges the clock with which the message was sent.
+//! Writes the format of ShiViz (<https://bestchai.bitbucket.io/shiviz/>). Each node and each client is a host, and each
+//! event has the vector clock of its host. Every event of a host increments the host's own entry. When a host receives
+//! a message, it first merges the clock with which the message was sent.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -15,7 +15,7 @@ type Clock = BTreeMap<Lane, u64>;
 
 pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     let mut clocks: BTreeMap<Lane, Clock> = BTreeMap::new();
-    // The clock with which each message was sent, by the index of its original.
+    // Remember the clock with which each message was sent, by the index of its original.
     let mut sent: BTreeMap<usize, Clock> = BTreeMap::new();
     for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
         let clock = clocks.entry(step.lane).or_default();

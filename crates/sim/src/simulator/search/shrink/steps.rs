@@ -1,5 +1,5 @@
-//! The steps of shrinking, in the order in which they are tried. Each step makes one or more smaller candidates, and
-//! keeps those that still fail in the same way.
+//! Defines the steps of shrinking, in the order in which they are tried. Each step makes one or more smaller
+//! candidates, and keeps those that still fail in the same way.
 
 use cartwheel_core::Quorum;
 

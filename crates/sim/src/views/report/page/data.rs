@@ -1,4 +1,4 @@
-//! The data for the scripts of the page. A run can have 100,000 events, so rows are short and texts are shared.
+//! Prepares the data for the page's scripts. A run can have 100,000 events, so rows are short and texts are shared.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -58,10 +58,12 @@ struct RequestRow {
     ok: Option<bool>,
 }
 
-/// Sender, receiver, kind, purpose, keys, text, sent at, arrived at (-1: not yet), outcome, request (-1: none).
+/// The columns are sender, receiver, kind, purpose, keys, text, time of sending, time of arrival, outcome and request.
+/// A missing time of arrival or request is -1.
 type MessageRow = (u32, u32, u32, u32, Keys, u32, u64, i64, u32, i64);
 
-/// Time, lane, kind of event, message (-1: none), keys, text, number of siblings (-1: the step updated no record).
+/// The columns are time, lane, kind of event, message, keys, text and number of siblings. A missing message is -1, and
+/// so is the number of siblings if the step updated no record.
 type StepRow = (u64, u32, u32, i64, Keys, u32, i64);
 
 /// One key (-1 if there is none), or several.
@@ -180,7 +182,7 @@ pub struct PageHead {
     pub about: String,
     /// A line with facts about the run.
     pub facts: String,
-    /// `green` or `red`.
+    /// The verdict is either `green` or `red`.
     pub verdict: String,
     /// The verdict in one sentence, without the full stop.
     pub summary: String,

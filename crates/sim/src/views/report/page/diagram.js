@@ -1,4 +1,4 @@
-// The space-time diagram. Time goes to the right, and each client and node has its own lane.
+// Draws the space-time diagram. Time goes to the right, and each client and node has its own lane.
 
 const canvas = document.getElementById("diagram");
 const LEFT = 54, AXIS = 18, BAND = 15, LANE = 38, LABELS_MAX = 60, DENSE = 3000;
@@ -10,8 +10,8 @@ let bandRows = 1;
 let laneY = [];
 let stamps = new Int32Array(0);
 let frame = 0;
-// A copy of the diagram without the highlighted parts. It makes highlighting fast, because the rest need not be drawn
-// again.
+// This canvas is a copy of the diagram without the highlighted parts. It makes highlighting fast, because the rest need
+// not be drawn again.
 const base = document.createElement("canvas");
 
 function readColours() {
@@ -51,7 +51,7 @@ function prepareCanvas(element, height) {
     element.style.height = height + "px";
   }
   const pen = element.getContext("2d");
-  // Resets the clipping and settings of the previous drawing.
+  // Reset the clipping and settings of the previous drawing.
   pen.restore();
   pen.save();
   pen.setTransform(ratio, 0, 0, ratio, 0, 0);

@@ -1,4 +1,4 @@
-// The data of the page, and the selection of rows to show.
+// Loads the data of the page, and selects the rows to show.
 
 const data = JSON.parse(document.getElementById("data").textContent);
 
