@@ -1,5 +1,5 @@
-//! Builds the files of `sim-scenarios` into the binary, and tells it the commit from which it is built. The folder is a link, so that the
-//! package contains the scenarios too.
+//! Builds the files of `sim-scenarios` into the binary, and tells the binary the commit from which it is built. The
+//! folder is a link, so that the package contains the scenarios too.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

@@ -37,7 +37,8 @@ pub struct Args {
 enum Command {
     /// Show the members: their status, how many partitions they own, and whether they answer.
     Status,
-    /// Check whether the node takes client requests, for health checks. Needs no user. Exit status: 0 if it does, 1 if not.
+    /// Check whether the node takes client requests, for health checks. This needs no user. The exit status is 0 if the
+    /// node takes them, and 1 if not.
     Ready,
     /// Stage a new node to join the cluster. The node must be running and must have contacted the cluster.
     Join {

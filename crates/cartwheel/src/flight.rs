@@ -161,9 +161,9 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
     }
     let writes_files = query.report.is_some() || trace.is_some();
     let mut merger = writes_files.then(|| recordings.merger(since, until, keys.clone()));
-    // One for each of `keys`.
+    // Each node has one `RecordedKey` for each of `keys`.
     let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
-    // The state of each node after its last boot, if this boot could be executed again.
+    // This map contains the state of each node after its last boot, if this boot could be executed again.
     let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
     let mut names = recordings.names.clone();
     let mut all = Vec::new();

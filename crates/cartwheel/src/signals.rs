@@ -29,7 +29,8 @@ pub fn terminal_closed() -> io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Returns whether this process was started with SIGHUP ignored. Only Linux tells.
+/// Returns whether this process was started with SIGHUP ignored. On systems other than Linux, the result is always
+/// `false`.
 fn is_hangup_ignored() -> bool {
     const HANGUP: u64 = 1;
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -37,7 +38,7 @@ fn is_hangup_ignored() -> bool {
     ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).is_some_and(|mask| mask & HANGUP != 0)
 }
 
-/// Keeps SIGHUP from ending the process, and logs each SIGHUP. Must be called within the Tokio runtime.
+/// Keeps SIGHUP from ending the process, and logs each SIGHUP. Call this within the Tokio runtime.
 pub fn ignore_hangups() -> io::Result<()> {
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::spawn(async move {
@@ -48,8 +49,8 @@ pub fn ignore_hangups() -> io::Result<()> {
     Ok(())
 }
 
-/// Keeps SIGXFSZ from ending the process. So a write beyond the limit for the size of a file (`ulimit -f`) returns an error, like a write to
-/// a full disk. Must be called within the Tokio runtime.
+/// Keeps SIGXFSZ from ending the process. So a write beyond the limit for the size of a file (`ulimit -f`) returns an
+/// error, like a write to a full disk. Call this within the Tokio runtime.
 pub fn survive_file_size_limit() -> io::Result<()> {
     const FILE_SIZE_EXCEEDED: i32 = 25;
     // The signal handler stays when the listener is dropped.

@@ -31,7 +31,7 @@ impl BucketType {
         Bucket::new(self.client.clone(), Some(self.name.clone()), name.into())
     }
 
-    /// Returns the name of the bucket type.
+    /// Returns the name that was passed to [`Client::bucket_type`].
     pub fn name(&self) -> &Bytes {
         &self.name
     }
@@ -43,22 +43,22 @@ impl Bucket {
         Self { client, bucket_type: bucket_type.filter(|it| it.as_ref() != b"default"), name }
     }
 
-    /// Returns the name of the bucket.
+    /// Returns the name of the bucket, without its type.
     pub fn name(&self) -> &Bytes {
         &self.name
     }
 
-    /// Returns the name of the bucket's type.
+    /// Returns the name of the bucket's type. It is `default` for a bucket from [`Client::bucket`].
     pub fn bucket_type(&self) -> &[u8] {
         self.bucket_type.as_deref().unwrap_or(b"default")
     }
 
-    /// Reads a key.
+    /// Creates a request that reads all siblings of `key`. `await` the request to send it.
     pub fn get(&self, key: impl Into<Bytes>) -> Get {
         Get::new(self.clone(), key.into())
     }
 
-    /// Writes a key. The content can also be plain text or bytes.
+    /// Creates a request that writes `key`. The content can also be plain text or bytes.
     pub fn put(&self, key: impl Into<Bytes>, content: impl Into<Content>) -> Put {
         Put::new(self.clone(), Some(key.into()), &content.into())
     }
@@ -77,7 +77,7 @@ impl Bucket {
         Ok(self.put(key, Content::json(value)?))
     }
 
-    /// Deletes a key.
+    /// Creates a request that replaces the values of `key` with a tombstone. `await` the request to send it.
     pub fn delete(&self, key: impl Into<Bytes>) -> Delete {
         Delete::new(self.clone(), key.into())
     }

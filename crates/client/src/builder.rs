@@ -102,8 +102,8 @@ impl Builder {
         self
     }
 
-    /// Sets the name and password of the user. The password is empty for a user that authenticates with a certificate. Requires
-    /// [`tls`](Self::tls).
+    /// Sets the name and password of the user. The password is empty for a user that authenticates with a certificate.
+    /// A user requires [`tls`](Self::tls).
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.user = Some((name.into(), password.into()));
         self
@@ -122,7 +122,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// [`Error::Setup`] if a setting is invalid; otherwise any error of [`Client::ping`].
+    /// Fails with [`Error::Setup`] if a setting is invalid, and otherwise like [`Client::ping`].
     pub async fn connect<N>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error>
     where
         N: Into<String>,
@@ -132,11 +132,11 @@ impl Builder {
         Ok(client)
     }
 
-    /// Creates the client without connecting: the first request opens a connection. Must be called on a tokio runtime.
+    /// Creates the client without connecting: the first request opens a connection. Call this on a tokio runtime.
     ///
     /// # Errors
     ///
-    /// [`Error::Setup`] if a setting is invalid.
+    /// Fails with [`Error::Setup`] if a setting is invalid.
     pub fn build<N: Into<String>>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error> {
         let setup = |what: &str| Err(Error::Setup(what.to_owned()));
         let credentials = match (self.tls, self.user) {

@@ -51,7 +51,7 @@ pub(crate) enum RetryPolicy {
 pub(crate) struct Call {
     frame: Bytes,
     retry: RetryPolicy,
-    /// The time limit for all attempts together. `None`: the client's default.
+    /// The time limit for all attempts together. `None`: the client's default applies.
     timeout: Option<Duration>,
 }
 

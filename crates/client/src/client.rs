@@ -25,7 +25,7 @@ pub struct Client {
 pub(crate) struct ClientInner {
     pub nodes: Vec<Arc<Node>>,
     pub limits: Limits,
-    /// True if the nodes remember the ids of writes.
+    /// This is true if the nodes remember the ids of writes.
     pub named_writes: bool,
     /// Counts the selections of a node, so that nodes with equal load take turns.
     pub selections: AtomicUsize,
@@ -35,7 +35,7 @@ pub(crate) struct ClientInner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ServerInfo {
-    /// The name of the node.
+    /// The name of the node that responded. It can be any of the client's nodes.
     pub node: String,
     /// The release of Riak whose protocol the node implements.
     pub version: String,
@@ -69,7 +69,7 @@ impl Client {
         Bucket::new(self.clone(), None, name.into())
     }
 
-    /// Returns a handle for a bucket type.
+    /// Returns a handle for a bucket type. This sends no request, so it does not check that the type exists.
     pub fn bucket_type(&self, name: impl Into<Bytes>) -> BucketType {
         BucketType { client: self.clone(), name: name.into() }
     }

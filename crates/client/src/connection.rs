@@ -22,8 +22,8 @@ use crate::error::{Error, Fate, parse_error};
 /// The maximum length of a response. A longer one violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
-trait Duplex: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Duplex for T {}
+trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Transport for T {}
 
 /// The TLS settings and credentials for nodes that authenticate their users.
 #[derive(Clone)]
@@ -53,7 +53,7 @@ impl From<io::Error> for ConnectError {
 }
 
 pub(crate) struct Connection {
-    stream: Box<dyn Duplex>,
+    stream: Box<dyn Transport>,
     buffer: BytesMut,
 }
 
@@ -142,7 +142,7 @@ impl Connection {
     }
 }
 
-/// Many programs first name the port for HTTP.
+/// Converts a frame error, with a tip if the node speaks HTTP. Users often give the HTTP port by mistake.
 fn describe_frame_error(received: &[u8], error: FrameError) -> io::Error {
     let speaks_http = "it speaks HTTP; name its port for protocol buffers, which is usually 8087";
     match received.starts_with(b"HTTP/") {

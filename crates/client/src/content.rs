@@ -51,7 +51,7 @@ impl Content {
         Ok(Self::new(serde_json::to_vec(value)?, "application/json"))
     }
 
-    /// Returns the bytes of the value.
+    /// Returns the bytes of the value as they are stored. This does not undo a content encoding.
     pub fn value(&self) -> &Bytes {
         &self.0.value
     }
@@ -70,7 +70,7 @@ impl Content {
         Ok(serde_json::from_slice(&self.0.value)?)
     }
 
-    /// Returns the media type.
+    /// Returns the media type, such as `text/plain`.
     pub fn content_type(&self) -> Option<Cow<'_, str>> {
         self.0.content_type.as_deref().map(String::from_utf8_lossy)
     }
@@ -92,8 +92,8 @@ impl Content {
         self
     }
 
-    /// Returns the version's tag, a short identifier that the server generates. `None` if this content was not read from a
-    /// server.
+    /// Returns the version's tag, a short identifier that the server generates. Returns `None` if this content was not
+    /// read from a server.
     pub fn vtag(&self) -> Option<Cow<'_, str>> {
         self.0.vtag.as_deref().map(String::from_utf8_lossy)
     }
@@ -154,14 +154,14 @@ impl Content {
         self
     }
 
-    /// Removes all index entries.
+    /// Removes all index entries, including those that were read with the content.
     #[must_use]
     pub fn without_indexes(mut self) -> Self {
         self.0.indexes.clear();
         self
     }
 
-    /// Returns the links.
+    /// Returns the links in the writer's order. A part that a link does not have is empty.
     pub fn links(&self) -> impl Iterator<Item = Link> {
         self.0.links.iter().map(|link| Link {
             bucket: link.bucket.clone().unwrap_or_default(),
@@ -170,7 +170,7 @@ impl Content {
         })
     }
 
-    /// Adds a link.
+    /// Appends a link, even if the content already has an equal one.
     #[must_use]
     pub fn with_link(mut self, Link { bucket, key, tag }: Link) -> Self {
         self.0.links.push(RpbLink { bucket: Some(bucket), key: Some(key), tag: Some(tag) });

@@ -84,13 +84,13 @@ constructors! {
     /// Returns a handle for a counter. In buckets of the type `default`, this is one of Riak's older counters, which need the
     /// property `allow_mult`.
     counter, new_counter: Counter;
-    /// Returns a handle for a set.
+    /// Returns a handle for a set. The bucket type must have the data type `set`.
     set, new_set: Set;
-    /// Returns a handle for a map.
+    /// Returns a handle for a map. The bucket type must have the data type `map`.
     map, new_map: Map;
-    /// Returns a handle for a set that only grows.
+    /// Returns a handle for a set that only grows. The bucket type must have the data type `gset`.
     gset, new_gset: GSet;
-    /// Returns a handle for a HyperLogLog.
+    /// Returns a handle for a HyperLogLog. The bucket type must have the data type `hll`.
     hll, new_hll: Hll;
 }
 
@@ -108,13 +108,13 @@ impl<K: Kind> DataType<K> {
         }
     }
 
-    /// Returns the key. `None` until the node has generated one.
+    /// Returns the key, or `None` if the node has not generated it yet.
     pub fn key(&self) -> Option<&Bytes> {
         self.key.as_ref()
     }
 
-    /// Returns the value that [`fetch`](Self::fetch) or [`store`](Self::store) read last. `None` if nothing was read yet, or if
-    /// the key does not exist.
+    /// Returns the value that [`fetch`](Self::fetch) or [`store`](Self::store) read last. Returns `None` if nothing was
+    /// read yet, or if the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
         self.last_value.as_ref()
     }
@@ -273,13 +273,13 @@ impl Counter {
 }
 
 impl Set {
-    /// Adds an element.
+    /// Adds an element in the next [`store`](DataType::store). The addition wins over a concurrent removal.
     pub fn add(&mut self, element: impl Into<Bytes>) -> &mut Self {
         self.pending.add(element);
         self
     }
 
-    /// Removes an element.
+    /// Removes an element in the next [`store`](DataType::store). A concurrent addition of the element wins.
     pub fn remove(&mut self, element: impl Into<Bytes>) -> &mut Self {
         self.pending.remove(element);
         self
@@ -287,7 +287,7 @@ impl Set {
 }
 
 impl GSet {
-    /// Adds an element.
+    /// Adds an element in the next [`store`](DataType::store). The element can never be removed.
     pub fn add(&mut self, element: impl Into<Bytes>) -> &mut Self {
         self.pending.add(element);
         self
@@ -295,7 +295,7 @@ impl GSet {
 }
 
 impl Hll {
-    /// Counts an element.
+    /// Counts an element in the next [`store`](DataType::store). An element that was counted before changes nothing.
     pub fn add(&mut self, element: impl Into<Bytes>) -> &mut Self {
         self.pending.add(element);
         self

@@ -98,7 +98,7 @@ pub enum Error {
     /// The response violates the protocol.
     #[error("the answer makes no sense: {what}")]
     Protocol {
-        /// The violation.
+        /// A description of what is wrong with the response.
         what: String,
         /// Tells whether the request may have changed the data.
         fate: Fate,
@@ -110,7 +110,7 @@ pub enum Error {
     /// [`update_if_unchanged`](crate::Bucket::update_if_unchanged). Nothing was written.
     #[error("overtaken by other writers {attempts} times")]
     Overtaken {
-        /// The number of attempts.
+        /// The number of times that the client read the value and tried to write it.
         attempts: u32,
     },
     /// The key has several values, but the caller expects at most one. Nothing was done.
@@ -118,7 +118,7 @@ pub enum Error {
         "{count} siblings where one value is wanted; merge them, and write the result with their context"
     )]
     Siblings {
-        /// The number of values.
+        /// The number of siblings, without tombstones. It is at least 2.
         count: usize,
     },
 }

@@ -18,7 +18,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct Node {
-    /// `host:port`.
+    /// The address in the form `host:port`.
     pub address: String,
     credentials: Option<Credentials>,
     connect_timeout: Duration,
@@ -43,8 +43,8 @@ struct State {
 /// returns it to the pool.
 pub(crate) struct Lease {
     pub connection: Connection,
-    /// True if the connection comes from the pool. The node may have closed such a connection while it was unused, so a failure
-    /// does not mean that the node is down.
+    /// This is true if the connection comes from the pool. The node may have closed such a connection while it was
+    /// unused, so a failure does not mean that the node is down.
     pub is_reused: bool,
     node: Arc<Node>,
     _permit: OwnedSemaphorePermit,

@@ -15,13 +15,13 @@ pub struct Context(pub Bytes);
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Object {
-    /// The current versions, including tombstones. Empty if the nodes have no version of the key. There are several versions if
-    /// clients have written the key without having seen each other's writes.
+    /// The current versions, including tombstones. The list is empty if the nodes have no version of the key. There are
+    /// several versions if clients have written the key without having seen each other's writes.
     pub siblings: Vec<Content>,
-    /// The context of these versions. `None` if there are no versions.
+    /// The context of these versions. `None`: there are no versions.
     pub context: Option<Context>,
-    /// True if the key still has the versions that [`if_modified`](crate::Get::if_modified) was given. There are no siblings
-    /// then.
+    /// This is true if the key still has the versions that [`if_modified`](crate::Get::if_modified) was given. There
+    /// are no siblings then.
     pub is_unchanged: bool,
 }
 

@@ -17,9 +17,9 @@ use crate::quorum::Quorum;
 pub struct Props {
     /// N, the number of a key's homes.
     pub n_val: Option<u8>,
-    /// True if the bucket keeps siblings.
+    /// This is true if the bucket keeps siblings.
     pub allow_mult: Option<bool>,
-    /// True if the write with the latest clock replaces all others.
+    /// This is true if the write with the latest clock replaces all others.
     pub last_write_wins: Option<bool>,
     /// The default R of reads.
     pub r: Option<Quorum>,
@@ -33,15 +33,15 @@ pub struct Props {
     pub dw: Option<Quorum>,
     /// The default RW of deletes.
     pub rw: Option<Quorum>,
-    /// True if a majority of homes without the key is enough for the result "not found". This matters only if `notfound_ok` is
-    /// `false`.
+    /// This is true if a majority of homes without the key is enough for the result "not found". This matters only if
+    /// `notfound_ok` is `false`.
     pub basic_quorum: Option<bool>,
-    /// True if a home without the key counts as a response to a read.
+    /// This is true if a home without the key counts as a response to a read.
     pub notfound_ok: Option<bool>,
     /// The data type of the values: `counter`, `set`, `map`, `gset` or `hll`. It cannot change after the bucket type has been
     /// created.
     pub datatype: Option<String>,
-    /// True if each key is written only once.
+    /// This is true if each key is written only once.
     pub write_once: Option<bool>,
     /// The precision of HyperLogLogs.
     pub hll_precision: Option<u8>,

@@ -26,9 +26,9 @@ pub struct Query {
 /// A key that a query has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexEntry {
-    /// The key.
+    /// The key in the queried bucket. A query does not return its value.
     pub key: Bytes,
-    /// The index value of the key. `None` in a range query without [`terms`](Query::terms).
+    /// The index value of the key. It is `None` in a range query without [`terms`](Query::terms).
     pub term: Option<Bytes>,
 }
 
@@ -36,7 +36,7 @@ pub struct IndexEntry {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Page {
-    /// The entries of this page.
+    /// The entries, at most [`page_size`](Query::page_size) of them.
     pub entries: Vec<IndexEntry>,
     /// Pass this to [`Query::page`] to read the next page. `None`: this is the last page.
     pub continuation: Option<Continuation>,
@@ -112,7 +112,7 @@ impl Query {
         self
     }
 
-    /// Finds only values that match `regex`. Only for range queries of a binary index.
+    /// Finds only values that match `regex`. This applies only to range queries of a binary index.
     pub fn term_regex(mut self, regex: impl Into<Bytes>) -> Self {
         self.message.term_regex = Some(regex.into());
         self

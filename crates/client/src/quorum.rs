@@ -6,13 +6,13 @@ pub enum Quorum {
     /// The quorum from the bucket's properties.
     #[default]
     Default,
-    /// One replica.
+    /// A single replica, whatever N is.
     One,
     /// More than half of the replicas.
     Majority,
-    /// All replicas.
+    /// All N replicas, so that the request waits for the slowest one.
     All,
-    /// The given number of replicas.
+    /// The given number of replicas. Nodes refuse a number above N.
     Count(u8),
 }
 

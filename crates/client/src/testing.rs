@@ -51,7 +51,7 @@ pub enum TestError {
     /// A node did not start.
     #[error("node {node}: {why}")]
     Node {
-        /// The index of the node.
+        /// The index of the node, counted from 0.
         node: usize,
         /// The error message of the node.
         why: String,
@@ -270,7 +270,7 @@ impl TestCluster {
         }
         let old = self.data_dir();
         self.wipe_count += 1;
-        // Deletes the old data in the background.
+        // Delete the old data in the background.
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));
         self.start_all().await
     }

@@ -37,12 +37,13 @@ impl Bucket {
         self.put(key, content).context(object.context).return_body(true).await
     }
 
-    /// Like [`update`](Self::update), but starts again if another client has changed the key since it was read. The node checks
-    /// this with another read just before the write. This makes siblings rare, but cannot prevent them.
+    /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key since it was
+    /// read. The node checks this with another read just before the write. This makes siblings rare, but cannot prevent
+    /// them.
     ///
     /// # Errors
     ///
-    /// The same as for [`update`](Self::update), and [`Error::Overtaken`] if each attempt found a change.
+    /// Fails like [`update`](Self::update), and with [`Error::Overtaken`] if each attempt found a change.
     pub async fn update_if_unchanged<F, C>(
         &self,
         key: impl Into<Bytes>,
@@ -69,12 +70,12 @@ impl Bucket {
         Err(Error::Overtaken { attempts: ATTEMPTS_MAX })
     }
 
-    /// Like [`update`](Self::update), for values in JSON. Returns the written value.
+    /// Updates a value in JSON like [`update`](Self::update). Returns the written value.
     ///
     /// # Errors
     ///
-    /// The same as for [`update`](Self::update), and [`Error::Value`] if an existing value does not match `T`, or the new one
-    /// cannot be represented as JSON.
+    /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or the
+    /// new one cannot be represented as JSON.
     pub async fn update_json<T, F>(&self, key: impl Into<Bytes>, change: F) -> Result<T, Error>
     where
         T: Serialize + DeserializeOwned,

@@ -21,7 +21,7 @@ pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     }
 }
 
-/// Values are binary, so this works on bytes.
+/// Splits a multipart body into its versions. Values are binary, so this works on bytes.
 fn parts(headers: &HeaderMap, body: &Bytes) -> Result<Vec<Version>, String> {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let boundary = content_type

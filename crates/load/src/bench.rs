@@ -19,7 +19,7 @@ use crate::servers::{self, Server};
 use crate::tally::{NEVER_SENT, Tally};
 use crate::target::Target;
 use crate::values::Values;
-use crate::watch::{Event, Progress, Watch};
+use crate::watch::{Event, EventHandler, Progress};
 use crate::worker::{Worker, WorkerContext};
 use crate::workload::Kind;
 
@@ -73,7 +73,12 @@ impl Burst {
 impl<'a> Bench<'a> {
     /// Checks the nodes, and loads the records. `run` is part of new keys and of the name of a new bucket, to distinguish them from those
     /// of other runs.
-    pub fn prepare(target: &'a Target, plan: &'a Plan, run: u64, watch: Watch<'_>) -> Result<Self, Error> {
+    pub fn prepare(
+        target: &'a Target,
+        plan: &'a Plan,
+        run: u64,
+        watch: EventHandler<'_>,
+    ) -> Result<Self, Error> {
         let codec = Codec {
             protocol: target.protocol,
             bucket: plan.bucket.clone().unwrap_or_else(|| format!("bench-{run:016x}")),
@@ -114,7 +119,7 @@ impl<'a> Bench<'a> {
     }
 
     /// Runs the workload. The plan's duration and number of operations are divided by `parts`.
-    pub fn burst(&self, name: &str, parts: u32, watch: Watch<'_>) -> Result<Burst, Error> {
+    pub fn burst(&self, name: &str, parts: u32, watch: EventHandler<'_>) -> Result<Burst, Error> {
         let Plan { pace, clients, warmup, duration, operations_max, .. } = *self.plan;
         let operations_max = operations_max.div_ceil(parts.into());
         let schedule = Schedule::new(pace, clients as u64, warmup, duration / parts, operations_max);
@@ -126,7 +131,7 @@ impl<'a> Bench<'a> {
         name: &str,
         work: &Work,
         schedule: &Schedule,
-        watch: Watch<'_>,
+        watch: EventHandler<'_>,
     ) -> Result<Burst, Error> {
         let (succeeded, failed) = (AtomicU64::new(0), AtomicU64::new(0));
         let context = WorkerContext {
@@ -186,7 +191,7 @@ impl<'a> Bench<'a> {
         name: &str,
         context: &WorkerContext<'_>,
         all_finished: &mpsc::Receiver<()>,
-        watch: Watch<'_>,
+        watch: EventHandler<'_>,
     ) -> CpuUsage {
         let Schedule { warmup, end, operations_max, .. } = *context.schedule;
         let mut used = None;

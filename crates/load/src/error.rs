@@ -5,7 +5,7 @@ use std::io;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The reason for each node.
+    /// No node has answered the first ping. The list contains the reason for each node.
     #[error("no node answers: {}", .0.join("; "))]
     NoNodeAnswers(Vec<String>),
     #[error("no record could be loaded: {}", format_errors(errors))]

@@ -25,7 +25,7 @@ pub struct Figure {
 #[derive(Clone, Debug)]
 struct ClusterResults {
     name: String,
-    /// For each point: the percentile as a number of nines, and the latency in milliseconds.
+    /// The points of the line. Each has the percentile as a number of nines, and the latency in milliseconds.
     percentiles: Vec<(f64, f64)>,
     time_points: Vec<TimePoint>,
 }
@@ -34,7 +34,7 @@ struct ClusterResults {
 struct TimePoint {
     seconds: f64,
     per_second: f64,
-    /// `None` if no operation succeeded in this period.
+    /// `None`: no operation succeeded in this period.
     p99_ms: Option<f64>,
     has_failures: bool,
 }

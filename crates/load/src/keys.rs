@@ -13,7 +13,7 @@ pub enum Popularity {
     Uniform,
     /// A few records are very popular: the frequency of the kth most popular record is proportional to 1 / k^exponent.
     Zipfian(f64),
-    /// Like `Zipfian`, but the newest records are the most popular ones.
+    /// The frequencies are those of `Zipfian`, but the newest records are the most popular ones.
     Latest(f64),
     Sequential,
 }

@@ -41,11 +41,11 @@ pub use report::{KindReport, Latency, LoadReport, Report, ServerReport};
 pub use schedule::Loop;
 pub use target::{Protocol, Target};
 pub use values::Sizes;
-pub use watch::{Event, Progress, Watch};
+pub use watch::{Event, EventHandler, Progress};
 pub use workload::{Kind, Workload};
 
-/// Sends requests to a cluster, and measures it. Failed requests are no errors: the report counts them.
-pub fn run(target: &Target, plan: &Plan, watch: Watch<'_>) -> Result<(Report, Figure), Error> {
+/// Sends requests to a cluster, and measures it. Failed requests are not errors: the report counts them.
+pub fn run(target: &Target, plan: &Plan, watch: EventHandler<'_>) -> Result<(Report, Figure), Error> {
     let bench = Bench::prepare(target, plan, run_id()?, watch)?;
     let burst = bench.burst("run", 1, watch)?;
     let figure = Figure::new(&[("", &burst.tally)]);
@@ -57,7 +57,7 @@ pub fn compare(
     targets: [&Target; 2],
     plan: &Plan,
     rounds: u32,
-    watch: Watch<'_>,
+    watch: EventHandler<'_>,
 ) -> Result<(Comparison, Figure), Error> {
     // Each target gets a new bucket of its own, because both can be the same cluster. Otherwise each record would have siblings.
     let [a, b] = targets.map(|target| Bench::prepare(target, plan, run_id()?, watch));

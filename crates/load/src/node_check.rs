@@ -9,12 +9,12 @@ use bytes::BytesMut;
 use crate::codec::{Codec, Request, Response};
 use crate::error::Error;
 use crate::target::Target;
-use crate::watch::{Event, Watch};
+use crate::watch::{Event, EventHandler};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pings all nodes. Returns an error only if none of them answers.
-pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: Watch<'_>) -> Result<(), Error> {
+pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
     let results = target
         .addresses
         .iter()

@@ -28,7 +28,8 @@ pub struct Plan {
     pub duration: Duration,
     pub operations_max: u64,
     pub timeout: Duration,
-    /// The server processes whose CPU time is measured. If empty, the processes that listen at the target's addresses.
+    /// The server processes whose CPU time is measured. If the list is empty, the run measures the processes that
+    /// listen at the target's addresses.
     pub pids: Vec<i32>,
     pub seed: u64,
 }

@@ -47,7 +47,8 @@ impl Records {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// The insert of a record is finished, even if it has failed. So other records do not have to wait for it.
+    /// Marks the insert of a record as finished. Call this even if the insert has failed, so that later records do not
+    /// have to wait for it.
     pub fn finish_insert(&self, record: u64) {
         let mut available_ahead = lock(&self.available_ahead);
         available_ahead.insert(record);

@@ -25,7 +25,7 @@ pub struct Report {
     pub records: u64,
     pub clients: usize,
     pub pipeline: usize,
-    /// The number of requests a second. `None`: each client sends its next request when it has received a response.
+    /// The number of requests per second. `None`: each client sends its next request when it has received a response.
     pub rate: Option<f64>,
     pub seconds: f64,
     pub operations: u64,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-pub type Watch<'a> = &'a dyn Fn(Event);
+pub type EventHandler<'a> = &'a dyn Fn(Event);
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {

@@ -32,7 +32,7 @@ impl Kind {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Workload {
-    /// Indexed by [`Kind`], in the order of [`Kind::ALL`].
+    /// The share of each [`Kind`], in the order of [`Kind::ALL`].
     shares: [f64; Kind::ALL.len()],
     draw: WeightedIndex<f64>,
     /// The distribution of the records, unless the user selects another one.

@@ -35,7 +35,7 @@ pub struct Content {
     /// The name of each index ends in `_bin` or `_int`.
     #[prost(message, repeated, tag = "10")]
     pub indexes: Vec<Pair>,
-    /// True if the version is a tombstone.
+    /// This is true if the version is a tombstone.
     #[prost(bool, optional, tag = "11")]
     pub deleted: Option<bool>,
 }

@@ -142,7 +142,7 @@ pub struct IndexRequest {
     pub query: Query,
     /// The type of the terms. `None`: the query searches for keys.
     pub kind: Option<Kind>,
-    /// True if the response can contain the terms. As in Riak, this is possible only for ranges of terms.
+    /// This is true if the response can contain the terms. As in Riak, this is possible only for ranges of terms.
     pub has_terms: bool,
 }
 

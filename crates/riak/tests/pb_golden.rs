@@ -26,7 +26,7 @@ use cartwheel_riak::pb::message::{
 };
 use cartwheel_riak::pb::{Delete, Get, Put, Refusal, Request, code};
 use compare::ReplacedValues;
-use exchange::{Exchange, Recorded};
+use exchange::{Exchange, ResponsePart};
 use in_memory_node::InMemoryNode;
 use prost::Message;
 use quickcheck::quickcheck;
@@ -43,7 +43,7 @@ fn recorded_messages_are_unchanged_after_decoding_and_encoding() {
     let mut read = 0;
     for Exchange { name, request, answers } in recording() {
         let answers = answers.into_iter().filter_map(|answer| match answer {
-            Recorded::Frame(frame) => Some(frame),
+            ResponsePart::Frame(frame) => Some(frame),
             _ => None,
         });
         for Frame { code, body } in answers.chain([request]) {
@@ -159,17 +159,17 @@ fn object_requests_match_the_recording() {
             || Request::read(replaced.translate(&request)).and_then(|request| replay.answer(request));
         match answer {
             // Riak had closed the connection after the request before, so it never read this one.
-            Recorded::Closed => continue,
-            Recorded::Cut(_) => panic!("{name} is cut"),
-            Recorded::Crash if name == "garbage get body" => {
+            ResponsePart::Closed => continue,
+            ResponsePart::Cut(_) => panic!("{name} is cut"),
+            ResponsePart::Crash if name == "garbage get body" => {
                 assert!(Request::read(request).expect_err("no message").closes(), "{name}");
             }
-            Recorded::Crash => {
+            ResponsePart::Crash => {
                 let refusal = result().expect_err("Riak crashed");
                 assert!(refusal.to_string().starts_with("Error processing incoming message:"), "{name}");
                 assert!(refusal.closes(), "{name}");
             }
-            Recorded::Frame(theirs) => {
+            ResponsePart::Frame(theirs) => {
                 let ours = result().unwrap_or_else(|refusal| {
                     assert!(!refusal.closes(), "{name}");
                     framed(&refusal.message())

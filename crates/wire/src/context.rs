@@ -32,7 +32,7 @@ pub fn encode_context(context: &Context) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes a context.
+/// Decodes the result of [`encode_context`], and checks its checksum.
 ///
 /// # Errors
 ///

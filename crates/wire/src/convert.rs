@@ -17,12 +17,12 @@ use cartwheel_core::version::Digest;
 use crate::error::{DecodeError, check_limit};
 use crate::key::check_parts;
 use crate::limits::NODES_MAX;
-use crate::schema::{self, Flat, Halves12, Halves23, Halves34, Repeated};
+use crate::schema::{self, BoundedList, FlatMessage, Halves12, Halves23, Halves34};
 
 /// Converts a value of the core to the type `S` of a protobuf field, and back.
 trait Wire<S>: Sized {
     fn to_wire(&self) -> S;
-    /// Errors call the value `name`.
+    /// Converts a field back, and checks it. Errors refer to the field as `name`.
     fn from_wire(wire: S, name: &'static str) -> Result<Self, DecodeError>;
 }
 
@@ -138,14 +138,14 @@ fn unknown(choice: &'static str) -> DecodeError {
 
 fn checked_items<T, const MAX: usize>(
     what: &'static str,
-    list: Repeated<T, MAX>,
+    list: BoundedList<T, MAX>,
 ) -> Result<Vec<T>, DecodeError> {
     if list.overflow { Err(DecodeError::TooMany { what, max: MAX }) } else { Ok(list.items) }
 }
 
 fn decode_list<S, T, L: FromIterator<T>, const MAX: usize>(
     what: &'static str,
-    list: Repeated<S, MAX>,
+    list: BoundedList<S, MAX>,
     decode: impl FnMut(S) -> Result<T, DecodeError>,
 ) -> Result<L, DecodeError> {
     checked_items(what, list)?.into_iter().map(decode).collect()
@@ -210,13 +210,13 @@ wrapped!(Partition(u32));
 
 macro_rules! in_halves {
     ($($type:ident: $halves:ident),*) => {$(
-        impl Wire<Option<Flat<$halves>>> for $type {
-            fn to_wire(&self) -> Option<Flat<$halves>> {
+        impl Wire<Option<FlatMessage<$halves>>> for $type {
+            fn to_wire(&self) -> Option<FlatMessage<$halves>> {
                 let (high, low) = to_halves(self.0);
-                Some(Flat($halves { high, low }))
+                Some(FlatMessage($halves { high, low }))
             }
-            fn from_wire(wire: Option<Flat<$halves>>, _: &'static str) -> Result<Self, DecodeError> {
-                let Flat($halves { high, low }) = wire.unwrap_or_default();
+            fn from_wire(wire: Option<FlatMessage<$halves>>, _: &'static str) -> Result<Self, DecodeError> {
+                let FlatMessage($halves { high, low }) = wire.unwrap_or_default();
                 Ok(Self(from_halves(high, low)))
             }
         }
@@ -293,11 +293,11 @@ impl<S, T: Wire<S>> Wire<Vec<S>> for Vec<T> {
     }
 }
 
-impl<S, T: Wire<S>, const MAX: usize> Wire<Repeated<S, MAX>> for Vec<T> {
-    fn to_wire(&self) -> Repeated<S, MAX> {
+impl<S, T: Wire<S>, const MAX: usize> Wire<BoundedList<S, MAX>> for Vec<T> {
+    fn to_wire(&self) -> BoundedList<S, MAX> {
         self.iter().map(T::to_wire).collect()
     }
-    fn from_wire(wire: Repeated<S, MAX>, name: &'static str) -> Result<Self, DecodeError> {
+    fn from_wire(wire: BoundedList<S, MAX>, name: &'static str) -> Result<Self, DecodeError> {
         decode_list(name, wire, |item| T::from_wire(item, name))
     }
 }
@@ -321,11 +321,11 @@ impl TryFrom<schema::Key> for Key {
 
 wire!(required Key = schema::Key);
 
-impl Wire<Option<Flat<schema::Key>>> for Key {
-    fn to_wire(&self) -> Option<Flat<schema::Key>> {
-        Some(Flat(self.into()))
+impl Wire<Option<FlatMessage<schema::Key>>> for Key {
+    fn to_wire(&self) -> Option<FlatMessage<schema::Key>> {
+        Some(FlatMessage(self.into()))
     }
-    fn from_wire(wire: Option<Flat<schema::Key>>, _: &'static str) -> Result<Self, DecodeError> {
+    fn from_wire(wire: Option<FlatMessage<schema::Key>>, _: &'static str) -> Result<Self, DecodeError> {
         wire.unwrap_or_default().0.try_into()
     }
 }

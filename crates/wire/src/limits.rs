@@ -47,7 +47,8 @@ pub const NODES_MAX: usize = 4_096;
 /// The maximum size of the cluster state, in bytes.
 pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
 
-/// The maximum number of members that a cluster has ever had, including former ones. Also the maximum number of staged changes.
+/// The maximum number of members that a cluster has ever had, including former ones. The same limit applies to staged
+/// changes.
 pub const MEMBERS_MAX: usize = NODES_MAX;
 
 /// The maximum number of buckets with properties. It is larger than the limit of the core: during a network partition, each

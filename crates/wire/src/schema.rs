@@ -26,8 +26,8 @@ macro_rules! schema {
     };
     (@fields $head:tt {$($done:tt)*} $name:ident: flat($($tag:tt),*) $message:ty $(, $($rest:tt)*)?) => {
         schema!(@fields $head {
-            $($done)* #[prost(oneof = "crate::schema::Flat", tags($($tag),*))]
-            pub $name: Option<$crate::schema::Flat<$message>>,
+            $($done)* #[prost(oneof = "crate::schema::FlatMessage", tags($($tag),*))]
+            pub $name: Option<$crate::schema::FlatMessage<$message>>,
         } $($($rest)*)?);
     };
     (@fields $head:tt $done:tt $name:ident: Option<$message:ty> $($rest:tt)*) => {
@@ -90,8 +90,8 @@ mod repeated;
 pub mod startup;
 pub mod version;
 
-pub use flat::Flat;
-pub use repeated::Repeated;
+pub use flat::FlatMessage;
+pub use repeated::BoundedList;
 
 /// The Rust types of protobuf's scalars and labels.
 #[allow(non_camel_case_types)]
@@ -109,11 +109,11 @@ mod scalar {
 
 schema! {
     /// The content of a variant that has no data.
-    message Nothing {}
+    message NoData {}
 
     /// A key. The message does not contain its token, because the receiver computes it.
     message Key {
-        /// Absent: the default type.
+        /// If this is absent, the key has the default type.
         bucket_type: optional bytes = 1,
         bucket: bytes = 2,
         key: bytes = 3,

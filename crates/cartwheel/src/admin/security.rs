@@ -117,7 +117,7 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
     }
 }
 
-/// Then prints what operators must know, because they will need credentials from now on.
+/// Enables security. Then prints what operators must know, because they will need credentials from now on.
 async fn enable(client: &Client) -> Result<ExitCode, String> {
     // The report is requested first, because the node may refuse this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;

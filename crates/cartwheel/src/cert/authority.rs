@@ -13,14 +13,15 @@ use rcgen::{
 };
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
-/// Certificates are valid from this time before now on, because the clocks of other machines may be behind.
+/// The validity of a certificate begins this long before its creation, because the clocks of other machines may be
+/// behind.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
 const FILE_NAME: &str = "ca";
 
 pub struct Authority(Issuer<'static, KeyPair>);
 
 impl Authority {
-    /// Returns the paths of the new files.
+    /// Creates an authority in `dir`, and returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
         let mut params = CertificateParams::default();

@@ -101,7 +101,7 @@ impl Client {
         self.decode(&self.send(time_max, Method::POST, path, to_json(body)).await?)
     }
 
-    /// Sends a request that the node can refuse. A refusal is not a failure, but returned as its message.
+    /// Sends a request that the node can refuse. A refusal is not a failure: the inner result contains its message.
     pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
         let response = self.send(RESPONSE_TIMEOUT, Method::POST, path, to_json(body)).await?;
         match serde_json::from_slice::<AdminError>(response.body()) {
@@ -190,7 +190,8 @@ impl Client {
     }
 }
 
-/// Returns the text of a node without an open store. Programs that are no nodes usually send a page of several lines.
+/// Returns the body if it is one line of text, as a node without an open store sends it. Other programs usually send a
+/// page of several lines.
 fn one_line(body: &[u8]) -> Option<&str> {
     let text = std::str::from_utf8(body).ok()?.trim();
     Some(text).filter(|text| !text.is_empty() && text.lines().count() == 1 && !text.starts_with('<'))

@@ -33,7 +33,7 @@ pub fn choose<'a>(
     keys: &'a [Key],
     recorded: &'a BTreeMap<NodeId, Vec<RecordedKey>>,
 ) -> Option<(&'a Key, BTreeMap<NodeId, &'a RecordedKey>)> {
-    // A key without any version has only been asked for.
+    // If a key has no version, the recordings contain only requests for it.
     let has_versions = |index: usize| {
         let siblings = recorded.values().filter_map(|keys| keys[index].siblings.as_ref());
         siblings.map(|siblings| !siblings.is_empty()).max()

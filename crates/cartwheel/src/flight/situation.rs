@@ -30,7 +30,7 @@ pub(super) struct Situation {
 struct NodeSituation {
     #[serde(flatten)]
     state: NodeState,
-    /// True if the recording tells the state of the key on this node.
+    /// This is true if the recording tells the state of the key on this node.
     key_was_seen: bool,
     unknown: Option<&'static str>,
 }

@@ -32,7 +32,7 @@ impl FromStr for TimeArg {
 }
 
 impl TimeArg {
-    /// `base_us` is the wall-clock time at the start of the recordings.
+    /// Returns the time since the start of the recordings. `base_us` is the wall-clock time of that start.
     pub fn to_offset_ns(self, base_us: u64) -> Result<u64, String> {
         match self {
             Self::SinceStart(span) => Ok(span.ns()),

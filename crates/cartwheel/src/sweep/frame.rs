@@ -27,7 +27,7 @@ pub struct Frame {
     pub metadata: Metadata,
 }
 
-/// Names and values that describe how the table was made. Empty if the file format cannot store them.
+/// Names and values that describe how the table was made. The list is empty if the file format cannot store them.
 pub type Metadata = Vec<(String, String)>;
 
 impl Column {

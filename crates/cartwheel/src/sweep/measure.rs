@@ -49,7 +49,8 @@ pub fn measures() -> Vec<Measure> {
     ]);
     all.extend(Counter::ALL.iter().map(|&counter| {
         Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator does not recognize stale reads of data types. Only these have the promise `Merged`.
+            // The simulator does not recognize stale reads of data types. Only runs with data types have the promise
+            // `Merged`.
             let is_known = counter != Counter::StaleReads || !report.promises.contains_key(&Promise::Merged);
             if is_known { count(report.count(counter)) } else { Cell::Null }
         })

@@ -35,7 +35,7 @@ pub fn run(args: &Args) -> Result<Frame, String> {
 struct Input {
     path: PathBuf,
     frame: Frame,
-    /// False for a CSV table, whose cells are text.
+    /// This is false for a CSV table, whose cells are text.
     has_types: bool,
 }
 

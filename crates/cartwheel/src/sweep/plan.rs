@@ -106,7 +106,8 @@ fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
     columns
 }
 
-/// The metadata does not depend on the shard or the machine, so the merged table is the same as that of a single machine.
+/// Returns the metadata of the table. It does not depend on the shard or the machine, so the merged table is the same
+/// as that of a single machine.
 fn metadata(
     path: &Path,
     text: &str,
@@ -144,7 +145,7 @@ fn varied_scenario(
     Scenario::of_table(&format!("{file}{with}"), table).map_err(|error| error.to_string())
 }
 
-/// Each combination contains the index of a value for each setting.
+/// Returns all combinations of values. Each combination contains the index of a value for each setting.
 fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>, String> {
     let mut all = vec![Vec::new()];
     for vary in varied {

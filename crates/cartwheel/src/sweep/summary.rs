@@ -3,7 +3,8 @@
 use super::frame::{Cell, Frame, RUN, text};
 use crate::table::Table;
 
-/// The settings are the columns between the run number and the seed. Consecutive rows with the same ones belong together.
+/// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
+/// and the seed.
 pub fn summary(frame: &Frame) -> Option<Table> {
     let (run, seed) = (frame.position(RUN)?, frame.position("seed")?);
     let settings = run + 1..seed;
@@ -20,7 +21,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
         // Runs of data types have no number of stale reads.
         let stale = numbers("stale_reads").filter(|numbers| !numbers.is_empty());
         let stale = stale.map(|numbers| numbers.iter().sum::<f64>());
-        // The mean over the runs that have a value.
+        // The mean includes only the runs that have a value.
         let mean = |name: &str| {
             let numbers = numbers(name).filter(|numbers| !numbers.is_empty())?;
             Some(numbers.iter().sum::<f64>() / numbers.len() as f64)

@@ -58,7 +58,7 @@ impl VariedSetting {
         path.strip_prefix("cluster_").map_or(path.clone(), str::to_owned)
     }
 
-    /// `is_taken` returns whether another column already has a name.
+    /// Returns the column for this setting. `is_taken` returns whether another column already has a name.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
         let name = self.name();
         let name = if is_taken(&name) { self.path().replace('.', "_") } else { name };
@@ -219,7 +219,7 @@ fn value(text: &str) -> Result<Value, String> {
     let parsed = parsed.and_then(|mut table| table.remove("value"));
     match parsed {
         Some(value) => Ok(value),
-        // Durations and words, for which TOML requires quotes.
+        // Accept durations and words without the quotes that TOML requires.
         None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
         None => Err(format!("`{text}` is no value; allowed: as TOML has them, or bare words and durations")),
     }

@@ -34,7 +34,6 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// Waits until `condition` returns true.
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     let end = Instant::now() + WAIT_MAX;
     while !condition() {
@@ -130,7 +129,6 @@ impl Node {
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
     }
 
-    /// Returns the path of the data directory.
     pub fn data(&self) -> PathBuf {
         self.dir.join("data")
     }
@@ -201,7 +199,6 @@ impl Node {
         hints.iter().map(|hint| hint["keys"].as_u64().expect("a number")).sum()
     }
 
-    /// Returns the path of the backup with this name.
     pub fn backup(&self, name: &str) -> PathBuf {
         self.dir.join("backups").join(name)
     }
@@ -269,7 +266,7 @@ impl Node {
         String::from_utf8(stdout).expect("text")
     }
 
-    /// Returns the value of a counter.
+    /// Returns the value of a counter on the node's status page.
     pub fn count(&self, counter: &str) -> u64 {
         self.status()["counters"][counter].as_u64().unwrap_or_else(|| panic!("no counter {counter}"))
     }

@@ -61,7 +61,7 @@ fn a_node_whose_store_fails_reports_it_and_recovers_by_itself() {
     }
 }
 
-/// The disk is full for the first file that the node writes: `/dev/full` refuses all writes for this reason.
+/// The disk is full for the first file that the node writes: `/dev/full` refuses all writes with this error.
 #[test]
 fn a_node_that_finds_its_disk_full_starts_when_there_is_free_space() {
     let dir = tempfile::tempdir().expect("a directory");

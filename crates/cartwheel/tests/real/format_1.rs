@@ -1,5 +1,5 @@
-//! Tests that this version can open the data, a backup and a recording of the first release. They were written by `format_1/make.sh` with the
-//! binary of commit 3bf0cfc.
+//! Tests that this version can open the data, a backup and a recording of the first release. These files were written
+//! by `format_1/make.sh` with the binary of commit 3bf0cfc.
 
 use std::path::Path;
 use std::process::Command;

@@ -10,7 +10,6 @@ use crate::http::{connect, get, put, send};
 const CONFIG: &str = "connections_max = 200\nheader_bytes_max = 8192\nheader_timeout_ms = 2000\n\
                       body_timeout_ms = 1000\nbody_bytes_max = 1000000\nbodies_bytes_max = 1000000";
 
-/// Starts a cluster with a single node.
 fn single_node(dir: &tempfile::TempDir, config: &str) -> Node {
     let mut node = Node::new(dir, "n1");
     node.configure("test", &[("n1", node.peer)]);

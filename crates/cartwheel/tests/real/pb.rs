@@ -16,7 +16,7 @@ use prost::Message;
 use crate::cluster::{Cluster, Node, free_address, wait_until};
 use crate::http;
 
-/// The time limit for a response.
+/// The time limit for each response.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;

@@ -12,7 +12,7 @@ use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::message::{RpbListBucketsReq, RpbListBucketsResp};
 use compare::ReplacedValues;
-use exchange::{Exchange, Recorded};
+use exchange::{Exchange, ResponsePart};
 use prost::Message;
 
 use crate::cluster::{Cluster, free_address, wait_until_ok};
@@ -91,7 +91,7 @@ impl Replay {
             _ => &self.names.translate(request),
         };
         let ours = self.send_request(request);
-        if let [Recorded::Crash] = answers.as_slice() {
+        if let [ResponsePart::Crash] = answers.as_slice() {
             let why = error_of(&ours).expect("an error");
             assert!(why.starts_with("Error processing incoming message:"), "{name}: {why}");
             assert!(self.client.has_hung_up(), "{name}");
@@ -120,13 +120,13 @@ fn is_streamed(Frame { code, body }: &Frame) -> bool {
 }
 
 /// Returns the recorded response as a single message, or `None` if the recording does not contain all of it.
-fn recorded_response(name: &str, answers: &[Recorded]) -> Option<Frame> {
+fn recorded_response(name: &str, answers: &[ResponsePart]) -> Option<Frame> {
     let parts: Option<Vec<&Frame>> = answers
         .iter()
         .map(|answer| match answer {
-            Recorded::Frame(part) => Some(part),
-            Recorded::Cut(_) => None,
-            Recorded::Crash | Recorded::Closed => panic!("{name} has no answer to compare with"),
+            ResponsePart::Frame(part) => Some(part),
+            ResponsePart::Cut(_) => None,
+            ResponsePart::Crash | ResponsePart::Closed => panic!("{name} has no answer to compare with"),
         })
         .collect();
     let parts = parts?;
@@ -137,9 +137,9 @@ fn recorded_response(name: &str, answers: &[Recorded]) -> Option<Frame> {
 
 /// Compares a listing of buckets. The recording contains only the codes and the ends of these listings, because the recorded node had many
 /// buckets. One of them was created during the recording, and must be listed.
-fn compare_truncated(answers: &[Recorded], ours: &Frame) -> Result<(), String> {
-    assert!(matches!(answers, [Recorded::Cut(code::LIST_BUCKETS_RESP), ..]), "{answers:?}");
-    let ends = matches!(answers.last(), Some(Recorded::Frame(last)) if last.body == END);
+fn compare_truncated(answers: &[ResponsePart], ours: &Frame) -> Result<(), String> {
+    assert!(matches!(answers, [ResponsePart::Cut(code::LIST_BUCKETS_RESP), ..]), "{answers:?}");
+    let ends = matches!(answers.last(), Some(ResponsePart::Frame(last)) if last.body == END);
     if ours.code != code::LIST_BUCKETS_RESP {
         return Err(format!("code {}: {:?}", ours.code, error_of(ours)));
     }
@@ -163,7 +163,7 @@ fn recorded_requests_get_the_same_responses_as_in_riak() {
             different += 1;
             continue;
         }
-        if let [Recorded::Closed] = answers.as_slice() {
+        if let [ResponsePart::Closed] = answers.as_slice() {
             // The previous request had caused Riak to close the connection.
             continue;
         }

@@ -14,7 +14,6 @@ use crate::https::{Authority, Client as Tls, client_tls_config};
 use crate::pb::{Client, error_of, get, put, single_node};
 use crate::security::{USERS, hash};
 
-/// Starts a node with users.
 fn node_with_users(dir: &TempDir, authority: &Authority) -> (Node, SocketAddr) {
     let mut node = Node::new(dir, "n1");
     node.configure("test", &[("n1", node.peer)]);

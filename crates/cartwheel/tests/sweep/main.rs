@@ -34,7 +34,7 @@ fn run_successfully(directory: &Path, args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs the scenario with six runs, and returns the output.
+/// Runs a sweep with [`SIX_RUNS`], and returns the output.
 fn run_six(directory: &Path, args: &[&str]) -> String {
     run_successfully(directory, &[&["small.toml"], &SIX_RUNS[..], args].concat())
 }

@@ -10,11 +10,11 @@ use super::map::{MapOps, MapValue};
 use super::ops::{CounterOps, ElementOps, SetOps};
 
 mod sealed {
-    pub trait Sealed {}
+    pub trait Seal {}
 }
 
 /// A data type. The trait is sealed: programs cannot add their own data types.
-pub trait Kind: sealed::Sealed {
+pub trait Kind: sealed::Seal {
     /// The value that a read returns.
     type Value: Clone + Debug + Send + Sync;
     /// The pending operations.
@@ -56,11 +56,11 @@ pub enum GSetKind {}
 #[derive(Clone, Copy, Debug)]
 pub enum HllKind {}
 
-impl sealed::Sealed for CounterKind {}
-impl sealed::Sealed for SetKind {}
-impl sealed::Sealed for MapKind {}
-impl sealed::Sealed for GSetKind {}
-impl sealed::Sealed for HllKind {}
+impl sealed::Seal for CounterKind {}
+impl sealed::Seal for SetKind {}
+impl sealed::Seal for MapKind {}
+impl sealed::Seal for GSetKind {}
+impl sealed::Seal for HllKind {}
 
 impl Kind for CounterKind {
     type Value = i64;

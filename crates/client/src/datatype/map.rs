@@ -10,30 +10,30 @@ use super::ops::{CounterOps, FlagOps, RegisterOps, SetOps};
 /// The type of a field. Fields with the same name but different types are different fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldType {
-    /// A counter.
+    /// A number. Concurrent increments are added up.
     Counter,
-    /// A set.
+    /// A set of byte strings. An addition wins over a concurrent removal.
     Set,
-    /// A register.
+    /// A byte string. Of concurrent assignments, the one with the latest clock wins.
     Register,
-    /// A flag.
+    /// A boolean. It stays on if it is enabled and disabled concurrently.
     Flag,
-    /// A map.
+    /// An inner map, with fields of its own.
     Map,
 }
 
 /// The content of a map: its fields by type and name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MapValue {
-    /// The values of the counters.
+    /// The sum of the increments of each counter, by field name.
     pub counters: BTreeMap<Bytes, i64>,
-    /// The elements of the sets.
+    /// The elements of each set, by field name.
     pub sets: BTreeMap<Bytes, BTreeSet<Bytes>>,
-    /// The contents of the registers.
+    /// The latest value of each register, by field name.
     pub registers: BTreeMap<Bytes, Bytes>,
-    /// The states of the flags.
+    /// The state of each flag, by field name. `true` means that the flag is enabled.
     pub flags: BTreeMap<Bytes, bool>,
-    /// The contents of the inner maps.
+    /// The fields of each inner map, by field name.
     pub maps: BTreeMap<Bytes, MapValue>,
 }
 

@@ -11,7 +11,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct TestNode {
-    /// `None` after the node was killed.
+    /// `None`: the node was killed.
     runtime: Option<Runtime>,
     running: JoinHandle<()>,
     stop: oneshot::Sender<()>,

@@ -42,7 +42,7 @@ impl Reply {
         Self::Bytes(bytes)
     }
 
-    /// A message without a body.
+    /// Returns a reply with a message that has no body.
     pub fn bare(code: u8) -> Self {
         let mut bytes = BytesMut::new();
         frame::put_bare(&mut bytes, code);

@@ -9,9 +9,9 @@ use http::header::{ACCEPT, ACCEPT_ENCODING, HeaderName};
 /// Of ranges with the same quality, the client prefers the last one, as in Riak. Riak's client for PHP sends
 /// `*/*, multipart/mixed`, and needs siblings as `multipart/mixed`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Accept(Vec<String>);
+pub(super) struct AcceptHeader(Vec<String>);
 
-impl Accept {
+impl AcceptHeader {
     pub fn media_types(headers: &HeaderMap) -> Self {
         Self::parse(headers, &ACCEPT)
     }
@@ -82,12 +82,12 @@ mod tests {
 
     fn chosen(accept: &str) -> Option<&'static str> {
         let headers = HeaderMap::from_iter([(ACCEPT, accept.parse().expect("a header value"))]);
-        Accept::media_types(&headers).choose(&["text/plain", "multipart/mixed"])
+        AcceptHeader::media_types(&headers).choose(&["text/plain", "multipart/mixed"])
     }
 
     #[test]
     fn the_preferred_media_type_is_chosen() {
-        assert_eq!(Accept::media_types(&HeaderMap::new()).choose(&["a/b", "c/d"]), Some("a/b"));
+        assert_eq!(AcceptHeader::media_types(&HeaderMap::new()).choose(&["a/b", "c/d"]), Some("a/b"));
         assert_eq!(chosen("*/*"), Some("text/plain"));
         assert_eq!(chosen("multipart/mixed"), Some("multipart/mixed"));
         assert_eq!(chosen("multipart/mixed, application/json, */*;q=0.5"), Some("multipart/mixed"));

@@ -98,8 +98,8 @@ impl Preconditions {
         *self == Self::default()
     }
 
-    /// Returns the precondition that does not hold, if any. `object` is its entity tag and the time when it was written.
-    /// `None`: the key does not exist.
+    /// Returns the precondition that does not hold, if any. `object` contains the entity tag of the object and the time
+    /// when it was written. `None`: the key does not exist.
     pub fn check(&self, object: Option<(&str, SystemTime)>) -> Option<FailedPrecondition> {
         let Some((etag, modified)) = object else {
             return self.matches.as_ref().map(|_| FailedPrecondition::Failed);

@@ -126,7 +126,8 @@ impl DataType {
         with(response::text(StatusCode::MOVED_PERMANENTLY, text), LOCATION, location.as_bytes())
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same one. `None`: a read without a key.
+    /// Returns the key, or `None` for a read without a key. If the node has to generate the key, retries of the same
+    /// `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Option<Key>, Refusal> {
         match (&self.key, &self.verb) {
             (Some(key), _) => Ok(Some(key.clone())),

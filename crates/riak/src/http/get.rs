@@ -7,7 +7,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use http::StatusCode;
 use http::request::Parts;
 
-use super::accept::Accept;
+use super::accept::AcceptHeader;
 use super::call::Defaults;
 use super::condition::{CachedCopy, FailedPrecondition, Preconditions};
 use super::link::PathForm;
@@ -26,8 +26,8 @@ pub struct Get {
     op: ClientOp,
     timeout: Option<Duration>,
     vtag: Option<String>,
-    accept: Accept,
-    encodings: Accept,
+    accept: AcceptHeader,
+    encodings: AcceptHeader,
     cached_copy: CachedCopy,
     preconditions: Preconditions,
     form: PathForm,
@@ -46,8 +46,8 @@ impl Get {
             op: ClientOp::Get(query.read_options()?),
             timeout: query.timeout()?,
             vtag: query.text("vtag").map(str::to_owned),
-            accept: Accept::media_types(&head.headers),
-            encodings: Accept::encodings(&head.headers),
+            accept: AcceptHeader::media_types(&head.headers),
+            encodings: AcceptHeader::encodings(&head.headers),
             cached_copy: CachedCopy::parse(&head.headers),
             preconditions: Preconditions::for_read(&head.headers),
             form: path.form,

@@ -59,7 +59,8 @@ impl Index {
             max_results: max_results(&query)?,
             after: query
                 .text("continuation")
-                // In a query string, `+` stands for a space. A client may have sent the continuation as it was.
+                // In a query string, `+` stands for a space. A client may have sent the continuation without
+                // percent-encoding it.
                 .map(|it| index::decode_continuation(it.replace(' ', "+").as_bytes()))
                 .transpose()
                 .map_err(to_refusal)?,
@@ -75,7 +76,8 @@ impl Index {
         &self.bucket
     }
 
-    /// Riak uses the PCRE syntax; Cartwheel does not support look-around and back references.
+    /// Returns the pattern that terms must match. Riak uses the PCRE syntax; Cartwheel does not support look-around and
+    /// back references.
     pub fn term_regex(&self) -> Option<&str> {
         self.term_regex.as_deref()
     }

@@ -15,7 +15,7 @@ pub(super) enum PathForm {
 }
 
 impl PathForm {
-    /// The name is percent-encoded.
+    /// Returns the path of a bucket. The name must be percent-encoded already.
     pub fn bucket(self, bucket: &str) -> String {
         match self {
             Self::Buckets => format!("/buckets/{bucket}"),
@@ -23,7 +23,7 @@ impl PathForm {
         }
     }
 
-    /// The names are percent-encoded.
+    /// Returns the path of a key. The names must be percent-encoded already.
     pub fn key(self, bucket: &str, key: &str) -> String {
         match self {
             Self::Buckets => format!("/buckets/{bucket}/keys/{key}"),

@@ -10,7 +10,7 @@ use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::request::Parts;
 
-use super::accept::Accept;
+use super::accept::AcceptHeader;
 use super::call::Defaults;
 use super::condition::{self, Preconditions};
 use super::fields;
@@ -35,7 +35,7 @@ pub struct Put {
     options: WriteOptions,
     timeout: Option<Duration>,
     returns_object: bool,
-    accept: Accept,
+    accept: AcceptHeader,
     raw_content_type: Bytes,
     preconditions: Preconditions,
 }
@@ -60,7 +60,7 @@ impl Put {
             options,
             timeout: query.timeout()?,
             returns_object: query.is_true("returnbody"),
-            accept: Accept::media_types(&head.headers),
+            accept: AcceptHeader::media_types(&head.headers),
             raw_content_type: fields::raw_content_type(&head.headers),
             preconditions: Preconditions::for_write(&head.headers),
         };
@@ -79,7 +79,7 @@ impl Put {
         }
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same one.
+    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),

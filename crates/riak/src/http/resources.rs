@@ -9,7 +9,7 @@ use http::header::{LINK, VARY};
 use http::request::Parts;
 use serde_json::{Map, Value};
 
-use super::accept::Accept;
+use super::accept::AcceptHeader;
 use super::refusal::Refusal;
 use super::response::{self, Response, set};
 
@@ -33,12 +33,12 @@ const JSON: &str = "application/json";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resources {
-    accept: Accept,
+    accept: AcceptHeader,
 }
 
 impl Resources {
     pub(super) fn parse(head: &Parts) -> Result<Self, Refusal> {
-        let accept = Accept::media_types(&head.headers);
+        let accept = AcceptHeader::media_types(&head.headers);
         match accept.choose(&[PAGE, JSON]) {
             Some(_) => Ok(Self { accept }),
             None => Err(Refusal::NotAcceptable),

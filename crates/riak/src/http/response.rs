@@ -70,7 +70,8 @@ pub(super) fn header_value(value: &[u8]) -> HeaderValue {
         .unwrap_or_else(|_| HeaderValue::from_static(""))
 }
 
-/// If the key was deleted, the response contains the context of the tombstone.
+/// Creates the response for a key without a value. If the key was deleted, the response contains the context of the
+/// tombstone.
 pub(super) fn not_found(answer: &Answer) -> Response {
     let mut response = text(StatusCode::NOT_FOUND, "not found\n");
     if !answer.siblings.is_empty() {

@@ -32,7 +32,7 @@ pub(super) enum Route {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BucketPath {
     pub bucket: Bucket,
-    /// True if the path contains the bucket type.
+    /// This is true if the path contains the bucket type.
     pub is_typed: bool,
     pub form: PathForm,
 }

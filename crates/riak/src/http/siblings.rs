@@ -6,7 +6,7 @@ use cartwheel_core::version::Siblings;
 use http::StatusCode;
 use http::header::{ETAG, HeaderName, LAST_MODIFIED, VARY};
 
-use super::accept::Accept;
+use super::accept::AcceptHeader;
 use super::fields;
 use super::header_name::spell_header_name;
 use super::link::{self, PathForm};
@@ -18,13 +18,13 @@ const TAG_LIST: &str = "text/plain";
 const MULTIPART: &str = "multipart/mixed";
 
 /// Selects the format of the response to a read. Returns `None` if the client accepts neither format.
-pub(super) fn form_of_read(accept: &Accept) -> Option<&'static str> {
+pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }
 
 /// Selects the format of the response to a write. The write has been done, so there must be a response in any case: after an
 /// error, the client would write again.
-pub(super) fn form_of_write(accept: &Accept) -> &'static str {
+pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
     accept.choose(&[MULTIPART, TAG_LIST]).unwrap_or(TAG_LIST)
 }
 
@@ -53,7 +53,8 @@ fn list(versions: &[RenderedVersion]) -> Response {
     response::text(StatusCode::MULTIPLE_CHOICES, format!("Siblings:\n{tags}"))
 }
 
-/// Riak's Python client needs the CRLF before the first boundary and the one after the last.
+/// Creates the multipart response. Riak's Python client needs the CRLF before the first boundary and the one after the
+/// last.
 fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[u8], PathForm)) -> Response {
     let boundary = boundary(siblings, versions);
     let mut body = Vec::new();

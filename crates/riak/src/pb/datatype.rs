@@ -27,7 +27,8 @@ use super::versions::context_of;
 use crate::datatype::{self, kind_name};
 use crate::http::Defaults;
 
-/// `props` are the effective properties of `bucket`. `None`: the bucket type does not exist.
+/// Returns the kind of the values in `bucket`. `props` are its effective properties. `None`: the bucket type does not
+/// exist.
 pub fn kind_of(bucket: &Bucket, props: Option<&EffectiveProps>) -> Result<Kind, Refusal> {
     let Some(props) = props else { return Err(Refusal::NoDataTypeOf(bucket.bucket_type.clone())) };
     match props.datatype {
@@ -152,7 +153,7 @@ impl DtUpdate {
         self.op.value_bytes()
     }
 
-    /// If the node has to generate the key, retries of the same `request` get the same one.
+    /// Returns the key to change. If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),
@@ -160,7 +161,8 @@ impl DtUpdate {
         }
     }
 
-    /// `kind` is the kind of the values in the bucket, and `props` are its effective properties.
+    /// Returns the operation for the core. `kind` is the kind of the values in the bucket, and `props` are its
+    /// effective properties.
     pub fn op(&self, kind: Kind, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         let op_kind = self.op.kind();
         if op_kind != kind {

@@ -21,7 +21,7 @@ pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<K
     if cartwheel_wire::key_fits(&key) { Ok(key) } else { Err(Refusal::KeyTooLong) }
 }
 
-/// Retries of the same `request` get the same key.
+/// Generates a key in `bucket`. Retries of the same `request` get the same key.
 pub(super) fn generate_key(bucket: &Bucket, request: RequestId) -> Result<Key, Refusal> {
     key_of(Some(&bucket.bucket_type), &bucket.name, vtag::key_for(request).as_bytes())
 }

@@ -7,12 +7,12 @@ use super::message::{RpbBucketProps, RpbGetBucketResp};
 use super::refusal::Refusal;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
 
-/// `n` is the N of the cluster.
+/// Parses and checks the properties in a message. `n` is the N of the cluster.
 pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
     props::read(&props::from_message(message), n).map_err(|trouble| invalid(&trouble))
 }
 
-/// `None`: the bucket type does not exist.
+/// Creates the response with the properties of `owner`. `effective` is `None` if the bucket type does not exist.
 pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBucketResp, Refusal> {
     match effective {
         Some(effective) => {

@@ -8,7 +8,7 @@ use crate::quorum;
 
 const NOT_A_QUORUM: &str = "not_valid_quorum";
 
-/// `n` is the N of the cluster.
+/// Parses and checks the properties that a client sets. `n` is the N of the cluster.
 pub fn read(values: &Map<String, Value>, n: u8) -> Result<Props, PropertyError> {
     let mut props = Props::default();
     for (name, value) in values {

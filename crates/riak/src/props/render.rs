@@ -12,11 +12,11 @@ pub struct OwnerProps {
     /// The properties that were set. For a bucket, its own properties override those of its type.
     pub props: Props,
     pub effective_props: EffectiveProps,
-    /// True if the bucket type is active, so that clients can use it. Not used for the default type.
+    /// This is true if the bucket type is active, so that clients can use it. The default type ignores this field.
     pub is_active: bool,
-    /// The member that is reported as Riak's claimant. Not used for the default type.
+    /// The member that is reported as Riak's claimant. The default type ignores this field.
     pub claimant: String,
-    /// True if the node uses Riak's defaults for untyped buckets.
+    /// This is true if the node uses Riak's defaults for untyped buckets.
     pub riak_defaults: bool,
 }
 

@@ -8,18 +8,18 @@ use cartwheel_riak::pb::frame::Frame;
 pub struct Exchange {
     pub name: String,
     pub request: Frame,
-    pub answers: Vec<Recorded>,
+    pub answers: Vec<ResponsePart>,
 }
 
 /// A part of a recorded response.
 #[derive(Debug)]
-pub enum Recorded {
+pub enum ResponsePart {
     Frame(Frame),
     /// The frame was too long to be recorded. Only its code is known.
     Cut(#[allow(dead_code, reason = "not every test compares it")] u8),
     /// An error with a stack trace, after which Riak closed the connection.
     Crash,
-    /// No response, because Riak closed the connection after this request or after the previous one.
+    /// Riak sent no response, because it closed the connection after this request or after the previous one.
     Closed,
 }
 
@@ -37,13 +37,13 @@ fn parse(text: &str) -> Exchange {
     Exchange { name, request, answers }
 }
 
-fn parse_part(line: &str) -> Recorded {
+fn parse_part(line: &str) -> ResponsePart {
     match line {
-        "closed" => Recorded::Closed,
-        "0 crash" => Recorded::Crash,
+        "closed" => ResponsePart::Closed,
+        "0 crash" => ResponsePart::Crash,
         _ => match line.strip_suffix(" cut") {
-            Some(code) => Recorded::Cut(code.parse().expect("a code")),
-            None => Recorded::Frame(frame(line)),
+            Some(code) => ResponsePart::Cut(code.parse().expect("a code")),
+            None => ResponsePart::Frame(frame(line)),
         },
     }
 }

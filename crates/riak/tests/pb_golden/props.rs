@@ -7,7 +7,7 @@ use cartwheel_riak::pb::{Refusal, Request, bucket_of, code};
 use cartwheel_riak::props::Owner;
 
 use super::compare::ReplacedValues;
-use super::exchange::{Exchange, Recorded};
+use super::exchange::{Exchange, ResponsePart};
 use super::in_memory_node::InMemoryNode;
 use super::{DEFAULTS, framed, recording};
 
@@ -42,7 +42,9 @@ fn property_requests_match_the_recording() {
         if !is_about_props || name == "set props r=9" {
             continue;
         }
-        let [Recorded::Frame(theirs)] = answers.as_slice() else { panic!("{name}: not one whole answer") };
+        let [ResponsePart::Frame(theirs)] = answers.as_slice() else {
+            panic!("{name}: not one whole answer")
+        };
         let request = Request::read(request).expect("a request");
         let ours = answer(&mut node, &request).unwrap_or_else(|refusal| framed(&refusal.message()));
         assert_eq!(ours.code, theirs.code, "{name}");

@@ -12,7 +12,7 @@ use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVer
 use super::{Wire, decode_list, from_code, nodes, out_of_range, required, required_choice, to_code};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{ADDRESS_BYTES_MAX, LIVES_MAX, NAME_BYTES_MAX, PARTITIONS_MAX};
-use crate::schema::Nothing;
+use crate::schema::NoData;
 use crate::schema::cluster as schema;
 
 codes!("member status", MemberStatus: Joining, Member, Leaving, Left, Removed);
@@ -84,8 +84,8 @@ fn decode_boot(
 }
 
 convert! {
-    required Register<bool> = schema::Lost {
-        [count, by, value] {Register { count, by, value }} = {schema::Lost { count, by, is_lost: value }}
+    required Register<bool> = schema::LossRegister {
+        [count, by, value] {Register { count, by, value }} = {schema::LossRegister { count, by, is_lost: value }}
     }
 }
 
@@ -195,8 +195,8 @@ fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>, Dec
 wire!(required Ring = schema::Ring);
 
 convert! {
-    required Register<BTreeMap<NodeId, Change>> = schema::Staged {
-        [count, by] {Register { count, by, value }} = {schema::Staged { count, by, changes }}
+    required Register<BTreeMap<NodeId, Change>> = schema::StagedChanges {
+        [count, by] {Register { count, by, value }} = {schema::StagedChanges { count, by, changes }}
             encode { let changes = Some(value.iter().map(encode_staged).collect()); }
             decode {
                 let changes = required("staged.changes", changes)?;
@@ -217,10 +217,10 @@ convert! {
     required_choice Change = schema::Change {
         [share] {Change::Join(share)} = {schema::Change::Join(share)}
         [share] {Change::Reshare(share)} = {schema::Change::Reshare(share)}
-        [] {Change::Leave} = {schema::Change::Leave(Nothing {})}
+        [] {Change::Leave} = {schema::Change::Leave(NoData {})}
         [with, departure] {Change::Replace { with, departure }}
-            = {schema::Change::Replace(schema::Replace { with, departure })}
-        [] {Change::Remove} = {schema::Change::Remove(Nothing {})}
+            = {schema::Change::Replace(schema::Replacement { with, departure })}
+        [] {Change::Remove} = {schema::Change::Remove(NoData {})}
     }
 }
 

@@ -12,13 +12,13 @@ use super::{Wire, required, unknown};
 use crate::error::{DecodeError, check_limit};
 use crate::key::check_parts;
 use crate::limits::{KEY_BYTES_MAX, PARTITIONS_MAX, TERM_BYTES_MAX};
-use crate::schema::Nothing;
+use crate::schema::NoData;
 use crate::schema::coverage::{self as schema, Coverage, CoverageBody as Body, QueryKind};
 
 convert! {
     required CoverageMessage = Coverage {
         [op, n: "coverage.n"] {CoverageMessage::Ask { op, n, scan }}
-            = {Coverage { op, body: Some(Body::Ask(schema::Ask { n, query, partitions, after, limit })) }}
+            = {Coverage { op, body: Some(Body::Ask(schema::ScanRequest { n, query, partitions, after, limit })) }}
             encode {
                 let Scan { query, partitions, after, limit } = &**scan;
                 let (query, after, limit) = (query.to_wire(), after.to_wire(), *limit);
@@ -37,9 +37,9 @@ convert! {
             encode { let partitions = encode_partitions(partitions); }
             decode { let partitions = decode_partitions(&partitions)?; }
         [op] {CoverageMessage::Answer { op, result: Err(Refusal::Overloaded) }}
-            = {Coverage { op, body: Some(Body::Overloaded(Nothing {})) }}
+            = {Coverage { op, body: Some(Body::Overloaded(NoData {})) }}
         [op] {CoverageMessage::Answer { op, result: Err(Refusal::StorageFailed) }}
-            = {Coverage { op, body: Some(Body::StorageFailed(Nothing {})) }}
+            = {Coverage { op, body: Some(Body::StorageFailed(NoData {})) }}
         unknown { Coverage { body: None, .. } => unknown("coverage.body") }
     }
 }
@@ -116,8 +116,8 @@ convert! {
 }
 
 convert! {
-    required EntryPage = schema::Found {
-        [next] {EntryPage { entries, next }} = {schema::Found { entries, next }}
+    required EntryPage = schema::EntryPage {
+        [next] {EntryPage { entries, next }} = {schema::EntryPage { entries, next }}
             encode { let entries = Some(entries.to_wire()); }
             decode { let entries = Wire::from_wire(entries.unwrap_or_default(), "entries of a page")?; }
     }
@@ -127,19 +127,19 @@ convert! {
     required CoverageRequest = schema::Request {
         [call] {CoverageRequest { call, op: CoverageOp::Begin(listing) }}
             = {schema::Request { call, op: Some(schema::Op::Begin(begin)) }}
-            encode { let begin = Box::new(schema::Begin::from(&**listing)); }
+            encode { let begin = Box::new(schema::Listing::from(&**listing)); }
             decode { let listing = Box::new(Listing::try_from(*begin)?); }
         [call] {CoverageRequest { call, op: CoverageOp::Next }}
-            = {schema::Request { call, op: Some(schema::Op::Next(Nothing {})) }}
+            = {schema::Request { call, op: Some(schema::Op::Next(NoData {})) }}
         [call] {CoverageRequest { call, op: CoverageOp::Cancel }}
-            = {schema::Request { call, op: Some(schema::Op::Cancel(Nothing {})) }}
+            = {schema::Request { call, op: Some(schema::Op::Cancel(NoData {})) }}
         unknown { schema::Request { op: None, .. } => unknown("coverage_request.op") }
     }
 }
 
 convert! {
-    required Listing = schema::Begin {
+    required Listing = schema::Listing {
         [query: "listing.query", after, limit, timeout] {Listing { query, after, limit, timeout }}
-            = {schema::Begin { query, after, limit, timeout_ns: timeout }}
+            = {schema::Listing { query, after, limit, timeout_ns: timeout }}
     }
 }

@@ -17,7 +17,7 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::RECENT_REQUESTS_MAX;
 use crate::schema::datatype as schema;
 use crate::schema::version::Vector;
-use crate::schema::{Flat, Nothing};
+use crate::schema::{FlatMessage, NoData};
 
 impl From<&DataType> for schema::DataType {
     fn from(value: &DataType) -> Self {
@@ -248,20 +248,20 @@ impl TryFrom<schema::Hll> for Hll {
     }
 }
 
-impl From<&Deferred> for schema::Deferred {
+impl From<&Deferred> for schema::DeferredRemovals {
     fn from(Deferred(waiting): &Deferred) -> Self {
-        let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| schema::Waiting {
-            seen: Some(Vector { dots: Some(Flat(seen.iter().map(Into::into).collect())), latest: 0 }),
+        let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| schema::RemovalGroup {
+            seen: Some(Vector { dots: Some(FlatMessage(seen.iter().map(Into::into).collect())), latest: 0 }),
             removals: Some(removals.iter().map(Into::into).collect()),
         };
         waiting.iter().map(group).collect()
     }
 }
 
-impl TryFrom<schema::Deferred> for Deferred {
+impl TryFrom<schema::DeferredRemovals> for Deferred {
     type Error = DecodeError;
-    fn try_from(deferred: schema::Deferred) -> Result<Self, DecodeError> {
-        let group = |waiting: schema::Waiting| {
+    fn try_from(deferred: schema::DeferredRemovals) -> Result<Self, DecodeError> {
+        let group = |waiting: schema::RemovalGroup| {
             let seen = VersionVector::from_wire(waiting.seen, "waiting.seen")?;
             let removals = required("waiting.removals", waiting.removals)?;
             let removals = decode_list("deferred removes", removals, Removal::try_from)?;
@@ -279,10 +279,10 @@ convert! {
 }
 
 convert! {
-    required_choice Removed = schema::Removed {
-        [] {Removed::Field} = {schema::Removed::Field(Nothing {})}
-        [element] {Removed::Element(element)} = {schema::Removed::Element(element)}
-        [] {Removed::Flag} = {schema::Removed::Flag(Nothing {})}
+    required_choice Removed = schema::RemovalTarget {
+        [] {Removed::Field} = {schema::RemovalTarget::Field(NoData {})}
+        [element] {Removed::Element(element)} = {schema::RemovalTarget::Element(element)}
+        [] {Removed::Flag} = {schema::RemovalTarget::Flag(NoData {})}
     }
 }
 

@@ -6,7 +6,7 @@ use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, Invalid, Needs, QuorumKind, UnmetCondition};
 
 use super::{Wire, nodes, unknown};
-use crate::schema::Nothing;
+use crate::schema::NoData;
 use crate::schema::message::{
     self as schema, ClientError as Error, ClientErrorKind as Kind, Forward, ForwardBody, PutValue, Reply,
     ReplyResult, Request, SiblingsTooLarge, Tally, UnmetQuorum,
@@ -26,7 +26,7 @@ convert! {
             encode { let strict = !sloppy; }
             decode { let sloppy = !strict; }
         [op] {ForwardMessage::Accepted { op }}
-            = {Forward { op, body: Some(ForwardBody::Accepted(Nothing {})) }}
+            = {Forward { op, body: Some(ForwardBody::Accepted(NoData {})) }}
         [op, result: "reply.result"] {ForwardMessage::Reply { op, result }}
             = {Forward { op, body: Some(ForwardBody::Reply(Reply { result })) }}
         unknown { Forward { body: None, .. } => unknown("forward.body") }
@@ -43,7 +43,7 @@ convert! {
 convert! {
     required_choice WriteContent = PutValue {
         [data] {WriteContent::Value(Value::Data(data))} = {PutValue::Data(data)}
-        [] {WriteContent::Value(Value::Tombstone)} = {PutValue::Tombstone(Nothing {})}
+        [] {WriteContent::Value(Value::Tombstone)} = {PutValue::Tombstone(NoData {})}
         [value] {WriteContent::Value(Value::DataType(value))} = {PutValue::DataType(value)}
         [mutation] {WriteContent::Changed(mutation)} = {PutValue::Changed(mutation)}
     }
@@ -52,7 +52,7 @@ convert! {
 convert! {
     required_choice Value = PutValue {
         [data] {Value::Data(data)} = {PutValue::Data(data)}
-        [] {Value::Tombstone} = {PutValue::Tombstone(Nothing {})}
+        [] {Value::Tombstone} = {PutValue::Tombstone(NoData {})}
         [value] {Value::DataType(value)} = {PutValue::DataType(value)}
         unknown { PutValue::Changed(_) => unknown("put.value") }
     }
@@ -82,9 +82,9 @@ convert! {
             }
             decode { _ = kind; }
         [asked, n] {ClientError::Invalid(Invalid::Quorum { asked, n })}
-            = {Error { kind: Some(Kind::InvalidQuorum(schema::Invalid { asked, n })), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::InvalidQuorum(schema::InvalidCount { asked, n })), siblings_too_large: None }}
         [asked, n] {ClientError::Invalid(Invalid::Replicas { asked, n })}
-            = {Error { kind: Some(Kind::InvalidReplicas(schema::Invalid { asked, n })), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::InvalidReplicas(schema::InvalidCount { asked, n })), siblings_too_large: None }}
         [limit] {ClientError::Overloaded { limit }}
             = {Error { kind: Some(Kind::Overloaded(limit)), siblings_too_large: None }}
         [needed, got] {ClientError::Timeout { needed, got }}
@@ -92,15 +92,15 @@ convert! {
         [needed, got, quorum] {ClientError::QuorumUnmet { quorum, needed, got }}
             = {Error { kind: Some(Kind::QuorumUnmet(UnmetQuorum { needed, got, quorum })), siblings_too_large: None }}
         [] {ClientError::StorageFailed}
-            = {Error { kind: Some(Kind::StorageFailed(Nothing {})), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::StorageFailed(NoData {})), siblings_too_large: None }}
         [condition] {ClientError::Unfit(condition)}
             = {Error { kind: Some(Kind::Unfit(condition)), siblings_too_large: None }}
         [] {ClientError::NotAMember}
-            = {Error { kind: Some(Kind::NotAMember(Nothing {})), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::NotAMember(NoData {})), siblings_too_large: None }}
         [] {ClientError::NoType}
-            = {Error { kind: Some(Kind::NoType(Nothing {})), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::NoType(NoData {})), siblings_too_large: None }}
         [] {ClientError::Invalid(Invalid::OneValue)}
-            = {Error { kind: Some(Kind::OneValue(Nothing {})), siblings_too_large: None }}
+            = {Error { kind: Some(Kind::OneValue(NoData {})), siblings_too_large: None }}
         [refusal] {ClientError::Refused(refusal)}
             = {Error { kind: Some(Kind::Refused(refusal)), siblings_too_large: None }}
         unknown { Error { kind: None, siblings_too_large: None } => unknown("client_error.kind") }

@@ -13,7 +13,7 @@ use cartwheel_core::{
 use super::cluster::{decode_staged, encode_entry, encode_staged, props};
 use super::{Wire, unknown};
 use crate::error::DecodeError;
-use crate::schema::Nothing;
+use crate::schema::NoData;
 use crate::schema::cluster::{Entry, StagedChange, WrittenProps};
 use crate::schema::input::{self as schema, ConditionKind, InputKind, Peer};
 
@@ -29,7 +29,7 @@ convert! {
         [from, message: "peer.message"] {Input::Peer { from, message }}
             = {InputKind::Peer(Peer { from, message })}
         [completion] {Input::Storage(completion)} = {InputKind::Storage(completion)}
-        [] {Input::Timeout} = {InputKind::Timeout(Nothing {})}
+        [] {Input::Timeout} = {InputKind::Timeout(NoData {})}
         [request] {Input::Admin(request)} = {InputKind::Admin(request)}
         [request] {Input::Coverage(request)} = {InputKind::Coverage(request)}
     }
@@ -89,7 +89,7 @@ convert! {
 
 convert! {
     required Condition = schema::Condition {
-        [] {Condition::NoneMatch} = {schema::Condition { kind: Some(ConditionKind::NoneMatch(Nothing {})) }}
+        [] {Condition::NoneMatch} = {schema::Condition { kind: Some(ConditionKind::NoneMatch(NoData {})) }}
         [seen] {Condition::NotModified(seen)}
             = {schema::Condition { kind: Some(ConditionKind::NotModified(seen)) }}
         unknown { schema::Condition { kind: None } => unknown("condition.kind") }
@@ -106,8 +106,8 @@ convert! {
     required_choice AdminOp = schema::AdminOp {
         [node, change: "staged.change"] {AdminOp::Stage { node, change }}
             = {schema::AdminOp::Stage(StagedChange { node, change })}
-        [] {AdminOp::Clear} = {schema::AdminOp::Clear(Nothing {})}
-        [] {AdminOp::Plan} = {schema::AdminOp::Plan(Nothing {})}
+        [] {AdminOp::Clear} = {schema::AdminOp::Clear(NoData {})}
+        [] {AdminOp::Plan} = {schema::AdminOp::Plan(NoData {})}
         [] {AdminOp::Commit { shown }} = {schema::AdminOp::Commit(schema::Commit { shown })}
             encode { let shown = shown.as_ref().map(encode_plan); }
             decode { let shown = shown.map(decode_plan).transpose()?; }

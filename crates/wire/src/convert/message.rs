@@ -18,11 +18,11 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::{KEYS_PER_STEP_MAX, SWIM_BYTES_MAX};
 use crate::schema::cluster::Cluster;
 use crate::schema::message::{
-    self as schema, AntiEntropy, AntiEntropyBody as Body, ClusterDigest, Compare, Conversation, Envelope,
-    HashedNode, Keys, Liveness, LivenessBody, Membership, MembershipBody, NamedKey, Occupied, Read,
-    ReadReply, ReadResult, Reap, ReapBody, Replica, ReplicaBody, State, Write, WriteReply, WriteResult,
+    self as schema, AntiEntropy, AntiEntropyBody as Body, ClusterDigest, Comparison, Conversation, Envelope,
+    HashedNode, Keys, Liveness, LivenessBody, Membership, MembershipBody, NamedKey, Read, ReadReply,
+    ReadResult, Reap, ReapBody, Replica, ReplicaBody, State, Write, WriteReply, WriteResult,
 };
-use crate::schema::{Halves12, Nothing};
+use crate::schema::{Halves12, NoData};
 
 convert! {
     required Message = Envelope {
@@ -120,8 +120,8 @@ impl Wire<u32> for ReplicaError {
 
 convert! {
     required LivenessMessage = Liveness {
-        [] {LivenessMessage::Ping} = {Liveness { body: Some(LivenessBody::Ping(Nothing {})) }}
-        [] {LivenessMessage::Pong} = {Liveness { body: Some(LivenessBody::Pong(Nothing {})) }}
+        [] {LivenessMessage::Ping} = {Liveness { body: Some(LivenessBody::Ping(NoData {})) }}
+        [] {LivenessMessage::Pong} = {Liveness { body: Some(LivenessBody::Pong(NoData {})) }}
         unknown { Liveness { body: None } => unknown("liveness.body") }
     }
 }
@@ -129,7 +129,7 @@ convert! {
 convert! {
     required AntiEntropyMessage = AntiEntropy {
         [op, partition, nodes: "nodes of a comparison"] {AntiEntropyMessage::Compare { op, partition, nodes }}
-            = {AntiEntropy { op, body: Some(Body::Compare(Compare { partition, nodes: Some(nodes) })) }}
+            = {AntiEntropy { op, body: Some(Body::Compare(Comparison { partition, nodes: Some(nodes) })) }}
         [op, nodes: "nodes that differ"] {AntiEntropyMessage::Differ { op, nodes }}
             = {AntiEntropy { op, body: Some(Body::Differ(nodes)) }}
         [op, partition, leaves: "leaf", keys: "keys of an exchange"]
@@ -186,7 +186,7 @@ convert! {
             })) }}
         [store, life, is_proven]
             {MembershipMessage::Occupied(BootConflict { by: BootId { store, life }, is_proven })}
-            = {Membership { body: Some(MembershipBody::Occupied(Occupied { store, life, is_proven })) }}
+            = {Membership { body: Some(MembershipBody::Occupied(schema::BootConflict { store, life, is_proven })) }}
         [ready] {MembershipMessage::State { cluster, ready }}
             = {Membership { body: Some(MembershipBody::State(State { cluster, ready })) }}
             encode { let cluster = Cluster::from(&**cluster).encode_to_vec().into(); }

@@ -5,7 +5,7 @@ use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, Ver
 use super::{Wire, nodes};
 use crate::error::DecodeError;
 use crate::schema::version as schema;
-use crate::schema::{Flat, Nothing};
+use crate::schema::{FlatMessage, NoData};
 
 convert! {
     required Dot = schema::Dot {
@@ -26,14 +26,14 @@ convert! {
 impl From<&VersionVector> for schema::Vector {
     fn from(vector: &VersionVector) -> Self {
         let dots = vector.entries().iter().map(Into::into).collect();
-        Self { dots: Some(Flat(dots)), latest: vector.latest().0 }
+        Self { dots: Some(FlatMessage(dots)), latest: vector.latest().0 }
     }
 }
 
 impl TryFrom<schema::Vector> for VersionVector {
     type Error = DecodeError;
     fn try_from(vector: schema::Vector) -> Result<Self, DecodeError> {
-        let Flat(dots) = vector.dots.unwrap_or_default();
+        let FlatMessage(dots) = vector.dots.unwrap_or_default();
         let mut dots: Vec<Dot> = Wire::from_wire(dots, "entries of a past")?;
         // In a sorted vector, each insertion is an append. The sender can choose any order, so sort the dots first.
         dots.sort_unstable();
@@ -52,7 +52,7 @@ convert! {
 convert! {
     required_choice Value = schema::Value {
         [data] {Value::Data(data)} = {schema::Value::Data(data)}
-        [] {Value::Tombstone} = {schema::Value::Tombstone(Nothing {})}
+        [] {Value::Tombstone} = {schema::Value::Tombstone(NoData {})}
         [value] {Value::DataType(value)} = {schema::Value::DataType(value)}
     }
 }

@@ -1,4 +1,4 @@
-use super::{Nothing, Repeated};
+use super::{BoundedList, NoData};
 use cartwheel_core::membership::OTHERS_MAX;
 
 use crate::limits::{BUCKETS_MAX, MEMBERS_MAX, METADATA_MAX, STORES_MAX, TYPES_MAX};
@@ -6,17 +6,18 @@ use crate::limits::{BUCKETS_MAX, MEMBERS_MAX, METADATA_MAX, STORES_MAX, TYPES_MA
 schema! {
     /// The cluster state. Nodes gossip it, and store it on their disks.
     message Cluster {
-        members: Option<Repeated<Member, MEMBERS_MAX>> = 1,
+        members: Option<BoundedList<Member, MEMBERS_MAX>> = 1,
         ring: Option<Ring> = 2,
-        staged: Option<Staged> = 3,
+        staged: Option<StagedChanges> = 3,
         n: uint32 = 4,
         founding: optional fixed64 = 5,
         fence: uint64 = 6,
-        /// Absent if there are no properties. This is also the encoding of states from before properties existed.
-        props: Option<Repeated<WrittenProps, BUCKETS_MAX>> = 7,
-        /// Absent if there are no bucket types. The same applies to `metadata`.
-        types: Option<Repeated<WrittenType, TYPES_MAX>> = 8,
-        metadata: Option<Repeated<Entry, METADATA_MAX>> = 9,
+        /// This is absent if there are no properties. This is also the encoding of states from before properties
+        /// existed.
+        props: Option<BoundedList<WrittenProps, BUCKETS_MAX>> = 7,
+        /// This is absent if there are no bucket types. The same applies to `metadata`.
+        types: Option<BoundedList<WrittenType, TYPES_MAX>> = 8,
+        metadata: Option<BoundedList<Entry, METADATA_MAX>> = 9,
     }
 
     /// A bucket type.
@@ -31,17 +32,17 @@ schema! {
         name: bytes = 1,
         count: uint64 = 2,
         by: fixed64 = 3,
-        /// Absent: the entry was removed.
+        /// If this is absent, the entry was removed.
         value: optional bytes = 4,
     }
 
     /// A bucket property that the core stores without interpreting it.
-    message Other { name: bytes = 1, value: bytes = 2 }
+    message OpaqueProperty { name: bytes = 1, value: bytes = 2 }
 
     /// The properties of a bucket. Quorums are encoded as Riak's numbers: small numbers are counts, and the highest numbers stand
     /// for words.
     message WrittenProps {
-        /// Absent: the default type.
+        /// If this is absent, the bucket has the default type.
         bucket_type: optional bytes = 1,
         bucket: bytes = 2,
         count: uint64 = 3,
@@ -61,8 +62,8 @@ schema! {
         datatype: optional uint32 = 16,
         hll_precision: optional uint32 = 17,
         write_once: optional bool = 18,
-        /// Absent if there are none.
-        others: Option<Repeated<Other, OTHERS_MAX>> = 19,
+        /// This is absent if the bucket has no uninterpreted properties.
+        others: Option<BoundedList<OpaqueProperty, OTHERS_MAX>> = 19,
     }
 
     message Member {
@@ -72,11 +73,11 @@ schema! {
         contact: Option<Contact> = 3,
         share: Option<WrittenShare> = 4,
         progress: Option<Progress> = 5,
-        boots: Option<Repeated<Boot, STORES_MAX>> = 6,
-        lost: Option<Lost> = 7,
+        boots: Option<BoundedList<Boot, STORES_MAX>> = 6,
+        lost: Option<LossRegister> = 7,
     }
 
-    message Lost { count: uint64 = 1, by: fixed64 = 2, is_lost: bool = 3 }
+    message LossRegister { count: uint64 = 1, by: fixed64 = 2, is_lost: bool = 3 }
 
     message Contact { count: uint64 = 1, by: fixed64 = 2, name: string = 3, address: string = 4 }
 
@@ -104,9 +105,9 @@ pub struct Ring {
     pub owners: Vec<u32>,
     #[prost(message, optional, tag = "4")]
     pub next: Option<NextOwners>,
-    /// If this is not 0, it is the number of partitions, and `owners` contains all homes of the first partition, then those of
-    /// the second one, and so on. The same applies to the next owners. Otherwise, `owners` contains one node per partition.
-    /// Releases that do not know this field take the ring for one of another cluster.
+    /// If this is not 0, it is the number of partitions, and `owners` contains all homes of the first partition, then
+    /// those of the second one, and so on. The same applies to the next owners. Otherwise, `owners` contains one node
+    /// per partition. Releases that do not know this field conclude that the ring belongs to another cluster.
     #[prost(uint32, tag = "5")]
     pub partitions: u32,
 }
@@ -121,10 +122,10 @@ pub struct NextOwners {
 }
 
 schema! {
-    message Staged {
+    message StagedChanges {
         count: uint64 = 1,
         by: fixed64 = 2,
-        changes: Option<Repeated<StagedChange, MEMBERS_MAX>> = 3,
+        changes: Option<BoundedList<StagedChange, MEMBERS_MAX>> = 3,
     }
 
     message StagedChange {
@@ -132,13 +133,13 @@ schema! {
         change: oneof Change {
             Join(Share) = 2,
             Reshare(Share) = 3,
-            Leave(Nothing) = 4,
-            Replace(Replace) = 5,
-            Remove(Nothing) = 6,
+            Leave(NoData) = 4,
+            Replace(Replacement) = 5,
+            Remove(NoData) = 6,
         },
     }
 
-    message Replace {
+    message Replacement {
         with: fixed64 = 1,
         /// The code that tells whether the replaced member is alive or dead.
         departure: uint32 = 2,

@@ -1,20 +1,20 @@
 use cartwheel_core::coverage::ENTRIES_PER_PAGE_MAX;
 
-use super::{Nothing, Repeated};
+use super::{BoundedList, NoData};
 
 schema! {
     message Coverage {
         op: fixed64 = 1,
         body: oneof CoverageBody {
-            Ask(Ask) = 2,
-            Found(Found) = 3,
+            Ask(ScanRequest) = 2,
+            Found(EntryPage) = 3,
             NotHere(Partitions) = 4,
-            Overloaded(Nothing) = 5,
-            StorageFailed(Nothing) = 6,
+            Overloaded(NoData) = 5,
+            StorageFailed(NoData) = 6,
         },
     }
 
-    message Ask {
+    message ScanRequest {
         n: uint32 = 1,
         query: Option<Query> = 2,
         partitions: Option<Partitions> = 3,
@@ -39,7 +39,7 @@ schema! {
         bucket_type: bytes = 1,
         bucket: bytes = 2,
         from: bytes = 3,
-        /// Absent: the range has no end.
+        /// If this is absent, the range has no end.
         to: optional bytes = 4,
     }
 
@@ -51,15 +51,15 @@ schema! {
 
     message Entry { term: bytes = 1, key: bytes = 2 }
 
-    message Found { entries: Option<Repeated<Entry, ENTRIES_PER_PAGE_MAX>> = 1, next: Option<Entry> = 2 }
+    message EntryPage { entries: Option<BoundedList<Entry, ENTRIES_PER_PAGE_MAX>> = 1, next: Option<Entry> = 2 }
 
     /// A client's request for a listing.
     message Request {
         call: uint64 = 1,
-        op: oneof Op { Begin(Box<Begin>) = 2, Next(Nothing) = 3, Cancel(Nothing) = 4 },
+        op: oneof Op { Begin(Box<Listing>) = 2, Next(NoData) = 3, Cancel(NoData) = 4 },
     }
 
-    message Begin {
+    message Listing {
         query: Option<Query> = 1,
         after: Option<Entry> = 2,
         limit: optional uint32 = 3,

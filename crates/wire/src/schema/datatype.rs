@@ -2,7 +2,7 @@
 //! counter.
 
 use super::version::Vector;
-use super::{Nothing, Repeated};
+use super::{BoundedList, NoData};
 use crate::limits::{DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, VECTOR_ENTRIES_MAX};
 
 schema! {
@@ -16,15 +16,15 @@ schema! {
             /// The elements have no dots.
             GSet(Elements) = 6,
         },
-        deferred: Option<Deferred> = 7,
+        deferred: Option<DeferredRemovals> = 7,
     }
 }
 
-pub type Counter = Repeated<Count, VECTOR_ENTRIES_MAX>;
-pub type Elements = Repeated<Element, ELEMENTS_MAX>;
-pub type Map = Repeated<Entry, ELEMENTS_MAX>;
-pub type Deferred = Repeated<Waiting, DEFERRED_CONTEXTS_MAX>;
-pub type Removals = Repeated<Removal, DEFERRED_REMOVALS_MAX>;
+pub type Counter = BoundedList<Count, VECTOR_ENTRIES_MAX>;
+pub type Elements = BoundedList<Element, ELEMENTS_MAX>;
+pub type Map = BoundedList<Entry, ELEMENTS_MAX>;
+pub type DeferredRemovals = BoundedList<RemovalGroup, DEFERRED_CONTEXTS_MAX>;
+pub type Removals = BoundedList<Removal, DEFERRED_REMOVALS_MAX>;
 
 schema! {
     message Count {
@@ -60,19 +60,19 @@ schema! {
 
     message Hll {
         precision: uint32 = 1,
-        /// All registers, with one byte for each. Empty if `sparse` is used.
+        /// All registers, with one byte for each. This is empty if `sparse` is used.
         dense: bytes = 2,
-        /// The registers that are not 0, in ascending order, with three bytes for each: the position (low byte first) and the
-        /// value. Empty if `dense` is used.
+        /// The registers that are not 0, in ascending order, with three bytes for each: the position (low byte first)
+        /// and the value. This is empty if `dense` is used.
         sparse: bytes = 3,
     }
 
     /// The removals of a client that wait until the replica has received everything that the client had read.
-    message Waiting { seen: Option<Vector> = 1, removals: Option<Removals> = 2 }
+    message RemovalGroup { seen: Option<Vector> = 1, removals: Option<Removals> = 2 }
 
     message Removal {
         path: Vec<Field> = 1,
-        removed: oneof Removed { Field(Nothing) = 2, Element: bytes = 3, Flag(Nothing) = 4 },
+        removed: oneof RemovalTarget { Field(NoData) = 2, Element: bytes = 3, Flag(NoData) = 4 },
     }
 
     message Field {
@@ -82,7 +82,7 @@ schema! {
     }
 
     message Mutation {
-        /// Absent: a removal applies to everything that the coordinator finds.
+        /// If this is absent, a removal applies to everything that the coordinator finds.
         context: Option<Vector> = 1,
         op: oneof Op { Counter: sint64 = 2, Set(SetOp) = 3, Map(MapOp) = 4, Hll(HllOp) = 5, GSet(SetOp) = 6 },
     }
@@ -99,7 +99,7 @@ schema! {
             Counter: sint64 = 2,
             Register: bytes = 3,
             Map(MapOp) = 4,
-            /// True: turns the flag on. False: turns it off.
+            /// `true` turns the flag on, and `false` turns it off.
             Flag: bool = 5,
             Set(SetOp) = 6,
         },

@@ -4,9 +4,9 @@ use prost::{DecodeError, Message};
 
 /// Contains a message whose fields belong to the surrounding message. For `prost`, this is a `oneof`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Flat<M>(pub M);
+pub struct FlatMessage<M>(pub M);
 
-impl<M: Message + Default> Flat<M> {
+impl<M: Message + Default> FlatMessage<M> {
     pub fn encode(&self, buf: &mut impl BufMut) {
         self.0.encode_raw(buf);
     }

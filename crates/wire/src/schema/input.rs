@@ -2,7 +2,7 @@ use super::cluster::{Entry, Ring, StagedChange, WrittenProps};
 use super::datatype::{Mutation, Refusal};
 use super::message::{Envelope, NamedKey, PutValue};
 use super::version::{Dot, Siblings, Vector};
-use super::{Halves23, Key, Nothing};
+use super::{Halves23, Key, NoData};
 
 schema! {
     /// An input of a node. The lists have no limits, so decode this only from a trusted file.
@@ -11,7 +11,7 @@ schema! {
             Client(ClientRequest) = 1,
             Peer(Peer) = 2,
             Storage(Completion) = 3,
-            Timeout(Nothing) = 4,
+            Timeout(NoData) = 4,
             Admin(AdminRequest) = 5,
             Coverage(super::coverage::Request) = 6,
         },
@@ -38,7 +38,7 @@ schema! {
         node_confirms: optional uint32 = 3,
         notfound_ok: optional bool = 4,
         basic_quorum: optional bool = 5,
-        /// True if fallbacks must not take the place of homes.
+        /// This is true if fallbacks must not take the place of homes.
         strict: bool = 6,
         n: optional uint32 = 7,
     }
@@ -49,7 +49,7 @@ schema! {
         pw: optional uint32 = 3,
         dw: optional uint32 = 4,
         node_confirms: optional uint32 = 5,
-        /// True if fallbacks must not take the place of homes.
+        /// This is true if fallbacks must not take the place of homes.
         strict: bool = 6,
         n: optional uint32 = 7,
         value: oneof PutValue(8, 9, 12, 13),
@@ -57,7 +57,7 @@ schema! {
     }
 
     message Condition {
-        kind: oneof ConditionKind { NoneMatch(Nothing) = 1, NotModified(Vector) = 2 },
+        kind: oneof ConditionKind { NoneMatch(NoData) = 1, NotModified(Vector) = 2 },
     }
 
     /// Has the same encoding as an [`Input`] from a peer, and holds the peer's message undecoded.
@@ -71,9 +71,9 @@ schema! {
         /// The ticket of the operation. For `Synced`, all operations up to this ticket are durable. For `Holds` and `SyncFailed`,
         /// it is 0.
         ticket: uint64 = 1,
-        completed: oneof Completed {
+        completed: oneof Outcome {
             Read(Siblings) = 2,
-            Applied(Applied) = 3,
+            Applied(StateChange) = 3,
             /// The code of the reason why an update was refused.
             Refused: uint32 = 4,
             Hints(Records) = 5,
@@ -81,13 +81,13 @@ schema! {
             LeafKeys(LeafKeys) = 7,
             Page(Page) = 8,
             Names(Names) = 9,
-            Saved(Nothing) = 10,
+            Saved(NoData) = 10,
             Occupied(Partitions) = 11,
-            Synced(Nothing) = 12,
-            SyncFailed(Nothing) = 13,
-            Failed(Failed) = 14,
+            Synced(NoData) = 12,
+            SyncFailed(NoData) = 13,
+            Failed(Failure) = 14,
             NotChanged(Refusal) = 15,
-            Found(super::coverage::Found) = 16,
+            Found(super::coverage::EntryPage) = 16,
             /// An update was refused because the siblings would become too large. The number is their size in bytes.
             SiblingsTooLarge: uint64 = 17,
             /// The number of commits that the store holds durably.
@@ -97,7 +97,7 @@ schema! {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct Applied {
+pub struct StateChange {
     #[prost(message, optional, tag = "1")]
     pub siblings: Option<Siblings>,
     #[prost(message, optional, tag = "2")]
@@ -125,14 +125,14 @@ schema! {
     message Partitions { partitions: repeated uint32 = 1 }
 
     /// A failed operation: the codes of its kind and of the error.
-    message Failed { kind: uint32 = 1, error: uint32 = 2 }
+    message Failure { kind: uint32 = 1, error: uint32 = 2 }
 
     message AdminRequest {
         call: uint64 = 1,
         op: oneof AdminOp {
             Stage(StagedChange) = 2,
-            Clear(Nothing) = 3,
-            Plan(Nothing) = 4,
+            Clear(NoData) = 3,
+            Plan(NoData) = 4,
             Commit(Commit) = 5,
             SetProps(WrittenProps) = 6,
             ResetProps(Bucket) = 7,
@@ -157,7 +157,7 @@ pub struct Plan {
     pub before: Vec<u64>,
     #[prost(fixed64, repeated, tag = "3")]
     pub after: Vec<u64>,
-    /// Absent in recordings of releases whose rings contain only owners.
+    /// This is absent in recordings of releases whose rings contain only owners.
     #[prost(message, optional, tag = "4")]
     pub ring: Option<Ring>,
 }

@@ -4,7 +4,7 @@ use cartwheel_core::replica::REAP_BATCH_MAX;
 use super::coverage::Coverage;
 use super::datatype::{DataType, Mutation, Refusal};
 use super::version::{Dot, Siblings, Vector};
-use super::{Halves12, Halves23, Key, Nothing, Repeated};
+use super::{BoundedList, Halves12, Halves23, Key, NoData};
 use crate::limits::{KEYS_DIFFERING_MAX, KEYS_PER_STEP_MAX};
 
 schema! {
@@ -70,7 +70,7 @@ schema! {
 
     message Forward {
         op: fixed64 = 1,
-        body: oneof ForwardBody { Request(Request) = 2, Accepted(Nothing) = 3, Reply(Reply) = 4 },
+        body: oneof ForwardBody { Request(Request) = 2, Accepted(NoData) = 3, Reply(Reply) = 4 },
     }
 
     message Request {
@@ -83,11 +83,11 @@ schema! {
         n: uint32 = 7,
         /// The number of homes that must be among these nodes.
         pw: uint32 = 10,
-        /// True if fallbacks must not take the place of homes.
+        /// This is true if fallbacks must not take the place of homes.
         strict: bool = 11,
         value: oneof PutValue {
             Data: bytes = 8,
-            Tombstone(Nothing) = 9,
+            Tombstone(NoData) = 9,
             DataType(DataType) = 12,
             /// An operation that changes the stored value.
             Changed(Mutation) = 13,
@@ -102,28 +102,28 @@ schema! {
         siblings: Option<Siblings> = 1,
         dot: Option<Dot> = 2,
         by: repeated fixed64 = 3,
-        /// Absent: the context of the siblings applies.
+        /// If this is absent, the context of the siblings applies.
         seen: Option<Vector> = 4,
     }
 
     message ClientError {
         kind: oneof ClientErrorKind {
-            InvalidQuorum(Invalid) = 1,
-            InvalidReplicas(Invalid) = 2,
+            InvalidQuorum(InvalidCount) = 1,
+            InvalidReplicas(InvalidCount) = 2,
             /// The maximum number of requests.
             Overloaded: uint32 = 3,
             Timeout(Tally) = 4,
             QuorumUnmet(UnmetQuorum) = 5,
-            StorageFailed(Nothing) = 6,
+            StorageFailed(NoData) = 6,
             /// The code of the condition that does not hold.
             Unfit: uint32 = 7,
-            NotAMember(Nothing) = 8,
-            NoType(Nothing) = 9,
-            OneValue(Nothing) = 10,
+            NotAMember(NoData) = 8,
+            NoType(NoData) = 9,
+            OneValue(NoData) = 10,
             /// The data type has refused the operation.
             Refused(Refusal) = 11,
         },
-        /// More details than `kind`. Older releases ignore this field and use `kind`.
+        /// The details of an error that `kind` cannot express. Older releases ignore this field and use `kind`.
         siblings_too_large: Option<SiblingsTooLarge> = 12,
     }
 
@@ -136,25 +136,25 @@ schema! {
         quorum: uint32 = 3,
     }
 
-    message Invalid { asked: uint32 = 1, n: uint32 = 2 }
+    message InvalidCount { asked: uint32 = 1, n: uint32 = 2 }
 
     message Tally { needed: uint32 = 1, got: uint32 = 2 }
 
     message Liveness {
-        body: oneof LivenessBody { Ping(Nothing) = 1, Pong(Nothing) = 2 },
+        body: oneof LivenessBody { Ping(NoData) = 1, Pong(NoData) = 2 },
     }
 
     message AntiEntropy {
         op: fixed64 = 1,
         body: oneof AntiEntropyBody {
-            Compare(Compare) = 2,
-            Differ(Repeated<TreeNode, NODES_PER_STEP>) = 3,
+            Compare(Comparison) = 2,
+            Differ(BoundedList<TreeNode, NODES_PER_STEP>) = 3,
             Keys(Keys) = 4,
-            KeysDiffer(Repeated<Key, KEYS_DIFFERING_MAX>) = 5,
+            KeysDiffer(BoundedList<Key, KEYS_DIFFERING_MAX>) = 5,
         },
     }
 
-    message Compare { partition: uint32 = 1, nodes: Option<Repeated<HashedNode, NODES_PER_STEP>> = 2 }
+    message Comparison { partition: uint32 = 1, nodes: Option<BoundedList<HashedNode, NODES_PER_STEP>> = 2 }
 
     message TreeNode { level: uint32 = 1, index: uint32 = 2 }
 
@@ -163,7 +163,7 @@ schema! {
     message Keys {
         partition: uint32 = 1,
         leaves: repeated uint32 = 2,
-        keys: Option<Repeated<NamedKey, KEYS_PER_STEP_MAX>> = 3,
+        keys: Option<BoundedList<NamedKey, KEYS_PER_STEP_MAX>> = 3,
     }
 
     /// A key with the digest of its versions.
@@ -174,7 +174,7 @@ schema! {
             Digest(ClusterDigest) = 1,
             State(State) = 2,
             /// Peers never send this message. A node passes it to its own core, and recordings contain it.
-            Occupied(Occupied) = 3,
+            Occupied(BootConflict) = 3,
         },
     }
 
@@ -190,7 +190,7 @@ schema! {
     /// The number of commits that a store held during one of its boots. Boots are counted from 1; 0 means that nothing is known.
     message StoreMark { store: fixed64 = 1, boot: uint64 = 2, commits: uint64 = 3 }
 
-    message Occupied { store: fixed64 = 1, life: fixed64 = 2, is_proven: bool = 3 }
+    message BootConflict { store: fixed64 = 1, life: fixed64 = 2, is_proven: bool = 3 }
 
     message State {
         /// An encoded `Cluster`. Its length is checked before it is decoded.
@@ -202,9 +202,9 @@ schema! {
         /// This is 0 if the sender expects no reply.
         op: fixed64 = 1,
         body: oneof ReapBody {
-            Ask(Repeated<NamedKey, REAP_BATCH_MAX>) = 2,
-            Agree(Repeated<Key, REAP_BATCH_MAX>) = 3,
-            Drop(Repeated<NamedKey, REAP_BATCH_MAX>) = 4,
+            Ask(BoundedList<NamedKey, REAP_BATCH_MAX>) = 2,
+            Agree(BoundedList<Key, REAP_BATCH_MAX>) = 3,
+            Drop(BoundedList<NamedKey, REAP_BATCH_MAX>) = 4,
         },
         fence: uint64 = 5,
     }

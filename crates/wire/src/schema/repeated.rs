@@ -9,26 +9,26 @@ use prost::encoding::{self, DecodeContext, WireType};
 /// it decodes. It skips further items and sets [`overflow`](Self::overflow). The conversion to the core's types then
 /// refuses the message.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Repeated<T, const MAX: usize> {
+pub struct BoundedList<T, const MAX: usize> {
     pub items: Vec<T>,
     pub overflow: bool,
 }
 
 const ITEMS: u32 = 1;
 
-impl<T, const MAX: usize> Default for Repeated<T, MAX> {
+impl<T, const MAX: usize> Default for BoundedList<T, MAX> {
     fn default() -> Self {
         Self { items: Vec::new(), overflow: false }
     }
 }
 
-impl<T, const MAX: usize> FromIterator<T> for Repeated<T, MAX> {
+impl<T, const MAX: usize> FromIterator<T> for BoundedList<T, MAX> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         Self { items: items.into_iter().collect(), overflow: false }
     }
 }
 
-impl<T: prost::Message + Default, const MAX: usize> prost::Message for Repeated<T, MAX> {
+impl<T: prost::Message + Default, const MAX: usize> prost::Message for BoundedList<T, MAX> {
     fn encode_raw(&self, buf: &mut impl BufMut) {
         encoding::message::encode_repeated(ITEMS, &self.items, buf);
     }

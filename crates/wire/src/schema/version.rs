@@ -1,8 +1,8 @@
 use super::datatype::DataType;
-use super::{Halves34, Nothing, Repeated};
+use super::{BoundedList, Halves34, NoData};
 use crate::limits::{SIBLINGS_MAX, VECTOR_ENTRIES_MAX};
 
-pub type Siblings = Repeated<Version, SIBLINGS_MAX>;
+pub type Siblings = BoundedList<Version, SIBLINGS_MAX>;
 
 schema! {
     message Dot {
@@ -14,7 +14,7 @@ schema! {
     }
 
     message Vector {
-        dots: flat(1) Repeated<Dot, VECTOR_ENTRIES_MAX>,
+        dots: flat(1) BoundedList<Dot, VECTOR_ENTRIES_MAX>,
         /// The time of the latest write that the vector covers, or 0 if the time is not known. Release 3bf0cfc ignores
         /// this field.
         latest: uint64 = 2,
@@ -25,7 +25,7 @@ schema! {
         past: Option<Vector> = 2,
         request: flat(3, 4) Halves34,
         written_at: uint64 = 5,
-        value: oneof Value { Data: bytes = 6, Tombstone(Nothing) = 7, DataType(DataType) = 8 },
+        value: oneof Value { Data: bytes = 6, Tombstone(NoData) = 7, DataType(DataType) = 8 },
     }
 
     message Record { siblings: Option<Siblings> = 1, kept: Option<Dot> = 2, owed: repeated fixed64 = 3 }

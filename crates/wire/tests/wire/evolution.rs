@@ -36,22 +36,22 @@ struct NewerReplica {
 #[derive(Clone, PartialEq, prost::Message)]
 struct NewerWriteReply {
     #[prost(message, optional, tag = "1")]
-    held: Option<Empty>,
+    held: Option<EmptyMessage>,
     #[prost(uint32, optional, tag = "2")]
     error: Option<u32>,
     /// A new kind of result: the disk is full.
     #[prost(message, optional, tag = "4")]
-    disk_full: Option<Empty>,
+    disk_full: Option<EmptyMessage>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-struct Empty {}
+struct EmptyMessage {}
 
 /// A context as release 3bf0cfc decodes it. It knows only the dots.
 #[derive(Clone, PartialEq, prost::Message)]
 struct OlderContext {
     #[prost(message, repeated, tag = "1")]
-    dots: Vec<Empty>,
+    dots: Vec<EmptyMessage>,
 }
 
 #[test]
@@ -111,14 +111,14 @@ fn newer(write_reply: NewerWriteReply) -> Bytes {
 
 #[test]
 fn added_fields_are_ignored() {
-    let bytes = newer(NewerWriteReply { held: Some(Empty {}), ..Default::default() });
+    let bytes = newer(NewerWriteReply { held: Some(EmptyMessage {}), ..Default::default() });
     let expected = Message::Replica(ReplicaMessage::WriteReply { op: OpId(5), result: Ok(()) });
     assert_eq!(decode_message(bytes), Ok(expected));
 }
 
 #[test]
 fn an_unknown_result_is_not_mistaken_for_an_acknowledgement() {
-    let bytes = newer(NewerWriteReply { disk_full: Some(Empty {}), ..Default::default() });
+    let bytes = newer(NewerWriteReply { disk_full: Some(EmptyMessage {}), ..Default::default() });
     assert_eq!(decode_message(bytes), Err(DecodeError::UnknownMessage { choice: "write_reply.result" }));
 }
 
@@ -130,7 +130,7 @@ fn an_unknown_error_code_is_refused() {
 
 #[test]
 fn an_unknown_conversation_is_refused() {
-    // Field 9, length-delimited, empty.
+    // The bytes are an empty, length-delimited field with the number 9.
     let unknown = decode_message(Bytes::from_static(&[0x4a, 0]));
     assert_eq!(unknown, Err(DecodeError::UnknownMessage { choice: "envelope.conversation" }));
     let none = decode_message(Bytes::new());
@@ -165,7 +165,7 @@ fn a_field_added_within_a_version_is_ignored() {
     let versions =
         envelope.replica.as_mut().and_then(|r| r.read_reply.as_mut()).and_then(|r| r.siblings.as_mut());
     for version in &mut versions.expect("a read reply").versions {
-        // Field 60, length-delimited: "new". Before the known fields.
+        // Insert the length-delimited field 60 with the content "new" before the known fields.
         *version = [&[0xe2, 0x03, 3][..], b"new", version].concat().into();
     }
     assert_eq!(decode_message(envelope.encode_to_vec().into()), Ok(reply));
@@ -173,7 +173,7 @@ fn a_field_added_within_a_version_is_ignored() {
 
 #[test]
 fn a_request_without_its_required_parts_is_refused() {
-    // A forward (field 2) with an empty request (field 2).
+    // The bytes are a forward (field 2) with an empty request (field 2).
     let bytes = Bytes::from_static(&[0x12, 2, 0x12, 0]);
     assert_eq!(decode_message(bytes), Err(DecodeError::Missing { field: "request.key" }));
     let accepted = Message::Forward(ForwardMessage::Accepted { op: OpId(0) });

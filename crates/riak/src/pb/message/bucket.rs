@@ -7,7 +7,7 @@ use prost::{Enumeration, Message};
 pub struct RpbListBucketsReq {
     #[prost(uint32, optional, tag = "1")]
     pub timeout: Option<u32>,
-    /// True if the response is a stream.
+    /// This is true if the response is a stream.
     #[prost(bool, optional, tag = "2")]
     pub stream: Option<bool>,
     #[prost(bytes = "bytes", optional, tag = "3")]
@@ -115,7 +115,7 @@ pub struct RpbBucketProps {
     pub last_write_wins: Option<bool>,
     #[prost(message, repeated, tag = "4")]
     pub precommit: Vec<RpbCommitHook>,
-    /// True if `precommit` is set. Without this field, an empty list would look like a missing one.
+    /// This is true if `precommit` is set. Without this field, an empty list would look like a missing one.
     #[prost(bool, optional, tag = "5")]
     pub has_precommit: Option<bool>,
     #[prost(message, repeated, tag = "6")]

@@ -26,7 +26,7 @@ pub struct RpbBucketKeyPreflistItem {
     pub partition: i64,
     #[prost(bytes = "bytes", required, tag = "2")]
     pub node: Bytes,
-    /// True if the node is a home of the key. Otherwise it is a fallback.
+    /// This is true if the node is a home of the key. Otherwise it is a fallback.
     #[prost(bool, required, tag = "3")]
     pub primary: bool,
 }

@@ -34,7 +34,7 @@ pub struct RpbIndexReq {
     pub bucket_type: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "13")]
     pub term_regex: Option<Bytes>,
-    /// True if the results are sorted even without a maximum number.
+    /// This is true if the results are sorted even without a maximum number.
     #[prost(bool, optional, tag = "14")]
     pub pagination_sort: Option<bool>,
     #[prost(bytes = "bytes", optional, tag = "15")]

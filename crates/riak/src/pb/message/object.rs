@@ -24,10 +24,10 @@ pub struct RpbGetReq {
     /// The vclock of the client's copy. If the object has not changed, the response does not contain it.
     #[prost(bytes = "bytes", optional, tag = "7")]
     pub if_modified: Option<Bytes>,
-    /// True if the response omits the values.
+    /// This is true if the response omits the values.
     #[prost(bool, optional, tag = "8")]
     pub head: Option<bool>,
-    /// True if the response contains the vclock even if the key was deleted.
+    /// This is true if the response contains the vclock even if the key was deleted.
     #[prost(bool, optional, tag = "9")]
     pub deletedvclock: Option<bool>,
     #[prost(uint32, optional, tag = "10")]
@@ -49,7 +49,7 @@ pub struct RpbGetResp {
     pub content: Vec<RpbContent>,
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub vclock: Option<Bytes>,
-    /// True if the client's copy is up to date.
+    /// This is true if the client's copy is up to date.
     #[prost(bool, optional, tag = "3")]
     pub unchanged: Option<bool>,
 }
@@ -73,18 +73,18 @@ pub struct RpbPutReq {
     pub return_body: Option<bool>,
     #[prost(uint32, optional, tag = "8")]
     pub pw: Option<u32>,
-    /// If true, the node writes only if the object has not changed since the client's last read.
+    /// If this is true, the node writes only if the object has not changed since the client's last read.
     #[prost(bool, optional, tag = "9")]
     pub if_not_modified: Option<bool>,
-    /// If true, the node writes only if the key does not exist.
+    /// If this is true, the node writes only if the key does not exist.
     #[prost(bool, optional, tag = "10")]
     pub if_none_match: Option<bool>,
-    /// Like `return_body`, but without the values.
+    /// If this is true, the response contains the object as with `return_body`, but without the values.
     #[prost(bool, optional, tag = "11")]
     pub return_head: Option<bool>,
     #[prost(uint32, optional, tag = "12")]
     pub timeout: Option<u32>,
-    /// If true, the node stores the content exactly as sent, including the fields that it usually sets itself.
+    /// If this is true, the node stores the content exactly as sent, including the fields that it usually sets itself.
     #[prost(bool, optional, tag = "13")]
     pub asis: Option<bool>,
     #[prost(bool, optional, tag = "14")]

@@ -8,8 +8,8 @@ use cartwheel_core::{Key, Quorum};
 use crate::convert::{Wire, decode_list, out_of_range, required};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{BUCKETS_MAX, TYPES_MAX};
-use crate::schema::Repeated;
-use crate::schema::cluster::{Other, WrittenProps, WrittenType};
+use crate::schema::BoundedList;
+use crate::schema::cluster::{OpaqueProperty, WrittenProps, WrittenType};
 
 codes!("datatype", Datatype: Counter, Set, Map, Gset, Hll);
 
@@ -30,12 +30,12 @@ convert! {
         }}
         encode {
             let (bucket_type, bucket, count, by) = (None, Bytes::new(), 0, 0);
-            let other = |(name, value): (&[u8], &[u8])| Other { name: copy(name), value: copy(value) };
+            let other = |(name, value): (&[u8], &[u8])| OpaqueProperty { name: copy(name), value: copy(value) };
             let others = (!others.is_empty()).then(|| others.iter().map(other).collect());
         }
         decode {
             _ = (bucket_type, bucket, count, by);
-            let other = |Other { name, value }| Ok((name.into(), value.into()));
+            let other = |OpaqueProperty { name, value }| Ok((name.into(), value.into()));
             let others = decode_list("properties that are only kept", others.unwrap_or_default(), other)?;
         }
     }
@@ -65,14 +65,14 @@ fn copy(name: &[u8]) -> Bytes {
 /// Decodes the properties of all buckets, in a cluster with N = `n`. Refuses properties that no request could meet, because no
 /// node would have accepted them.
 pub(super) fn decode_all(
-    written: Repeated<WrittenProps, BUCKETS_MAX>,
+    written: BoundedList<WrittenProps, BUCKETS_MAX>,
     n: u8,
 ) -> Result<BTreeMap<Bucket, Register<Props>>, DecodeError> {
     decode_list("buckets with properties", written, |written| decode_checked(written, n))
 }
 
 pub(super) fn decode_all_types(
-    written: Repeated<WrittenType, TYPES_MAX>,
+    written: BoundedList<WrittenType, TYPES_MAX>,
     n: u8,
 ) -> Result<BTreeMap<Vec<u8>, BucketType>, DecodeError> {
     decode_list("bucket types", written, |WrittenType { props, is_active }| {

@@ -8,8 +8,8 @@ use cartwheel_core::version::{Digest, Siblings};
 
 use crate::convert::{from_halves, out_of_range, to_halves, unknown};
 use crate::error::DecodeError;
-use crate::schema::Nothing;
-use crate::schema::input::{self as schema, Completed, Completion, Failed};
+use crate::schema::NoData;
+use crate::schema::input::{self as schema, Completion, Failure, Outcome};
 
 codes!("storage error", StorageError: Failed, Corrupt);
 
@@ -17,73 +17,73 @@ codes!("storage error", StorageError: Failed, Corrupt);
 convert! {
     required Core = Completion {
         [ticket, siblings] {Core::Read { ticket, result: Ok(siblings) }}
-            = {Completion { ticket, completed: Some(Completed::Read(siblings)) }}
+            = {Completion { ticket, completed: Some(Outcome::Read(siblings)) }}
         [ticket, change] {Core::Applied { ticket, result: Ok(Ok(change)) }}
-            = {Completion { ticket, completed: Some(Completed::Applied(change)) }}
+            = {Completion { ticket, completed: Some(Outcome::Applied(change)) }}
         [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::NotFound)) }}
-            = {Completion { ticket, completed: Some(Completed::Refused(1)) }}
+            = {Completion { ticket, completed: Some(Outcome::Refused(1)) }}
         [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::MovedOn)) }}
-            = {Completion { ticket, completed: Some(Completed::Refused(2)) }}
+            = {Completion { ticket, completed: Some(Outcome::Refused(2)) }}
         [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::Spent)) }}
-            = {Completion { ticket, completed: Some(Completed::Refused(3)) }}
+            = {Completion { ticket, completed: Some(Outcome::Refused(3)) }}
         [ticket, refusal] {Core::Applied { ticket, result: Ok(Err(UpdateError::Mutation(refusal))) }}
-            = {Completion { ticket, completed: Some(Completed::NotChanged(refusal)) }}
+            = {Completion { ticket, completed: Some(Outcome::NotChanged(refusal)) }}
         [ticket, bytes] {Core::Applied { ticket, result: Ok(Err(UpdateError::SiblingsTooLarge { bytes })) }}
-            = {Completion { ticket, completed: Some(Completed::SiblingsTooLarge(bytes)) }}
+            = {Completion { ticket, completed: Some(Outcome::SiblingsTooLarge(bytes)) }}
         [ticket, records] {Core::Hints { ticket, result: Ok(records) }}
-            = {Completion { ticket, completed: Some(Completed::Hints(schema::Records { records })) }}
+            = {Completion { ticket, completed: Some(Outcome::Hints(schema::Records { records })) }}
         [ticket] {Core::TreeHashes { ticket, result: Ok(hashes) }}
-            = {Completion { ticket, completed: Some(Completed::TreeHashes(schema::TreeHashes { halves })) }}
+            = {Completion { ticket, completed: Some(Outcome::TreeHashes(schema::TreeHashes { halves })) }}
             encode {
                 let halves = hashes.iter().map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
                 let halves = halves.flatten().collect();
             }
             decode { let hashes = decode_hashes(&halves)?; }
         [ticket, keys] {Core::LeafKeys { ticket, result: Ok(keys) }}
-            = {Completion { ticket, completed: Some(Completed::LeafKeys(schema::LeafKeys { keys })) }}
+            = {Completion { ticket, completed: Some(Outcome::LeafKeys(schema::LeafKeys { keys })) }}
         [ticket, records, next] {Core::Page { ticket, result: Ok(Page { records, next }) }}
-            = {Completion { ticket, completed: Some(Completed::Page(schema::Page { records, next })) }}
+            = {Completion { ticket, completed: Some(Outcome::Page(schema::Page { records, next })) }}
         [ticket, names] {Core::Names { ticket, result: Ok(names) }}
-            = {Completion { ticket, completed: Some(Completed::Names(schema::Names { names })) }}
+            = {Completion { ticket, completed: Some(Outcome::Names(schema::Names { names })) }}
         [ticket] {Core::Saved { ticket, result: Ok(()) }}
-            = {Completion { ticket, completed: Some(Completed::Saved(Nothing {})) }}
+            = {Completion { ticket, completed: Some(Outcome::Saved(NoData {})) }}
         [ticket, partitions] {Core::Occupied { ticket, result: Ok(partitions) }}
-            = {Completion { ticket, completed: Some(Completed::Occupied(schema::Partitions { partitions })) }}
+            = {Completion { ticket, completed: Some(Outcome::Occupied(schema::Partitions { partitions })) }}
         [ticket, page] {Core::Found { ticket, result: Ok(page) }}
-            = {Completion { ticket, completed: Some(Completed::Found(page)) }}
+            = {Completion { ticket, completed: Some(Outcome::Found(page)) }}
         [ticket, error] {Core::Read { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 1, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 1, error })) }}
         [ticket, error] {Core::Applied { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 2, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 2, error })) }}
         [ticket, error] {Core::Hints { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 3, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 3, error })) }}
         [ticket, error] {Core::TreeHashes { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 4, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 4, error })) }}
         [ticket, error] {Core::LeafKeys { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 5, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 5, error })) }}
         [ticket, error] {Core::Page { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 6, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 6, error })) }}
         [ticket, error] {Core::Names { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 7, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 7, error })) }}
         [ticket, error] {Core::Saved { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 8, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 8, error })) }}
         [ticket, error] {Core::Occupied { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 9, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 9, error })) }}
         [ticket, error] {Core::Found { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Completed::Failed(Failed { kind: 10, error })) }}
+            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 10, error })) }}
         [ticket] {Core::Synced { through: ticket }}
-            = {Completion { ticket, completed: Some(Completed::Synced(Nothing {})) }}
+            = {Completion { ticket, completed: Some(Outcome::Synced(NoData {})) }}
         [commits] {Core::Holds { commits }}
-            = {Completion { ticket, completed: Some(Completed::Holds(commits)) }}
+            = {Completion { ticket, completed: Some(Outcome::Holds(commits)) }}
             encode { let ticket = 0; }
             decode { _ = ticket; }
-        [] {Core::SyncFailed} = {Completion { ticket, completed: Some(Completed::SyncFailed(Nothing {})) }}
+        [] {Core::SyncFailed} = {Completion { ticket, completed: Some(Outcome::SyncFailed(NoData {})) }}
             encode { let ticket = 0; }
             decode { _ = ticket; }
         unknown {
-            Completion { completed: Some(Completed::Refused(code)), .. }
+            Completion { completed: Some(Outcome::Refused(code)), .. }
                 => DecodeError::UnknownCode { what: "refusal", code },
-            Completion { completed: Some(Completed::Failed(Failed { kind: code, .. })), .. }
+            Completion { completed: Some(Outcome::Failed(Failure { kind: code, .. })), .. }
                 => DecodeError::UnknownCode { what: "request", code },
             Completion { completed: None, .. } => unknown("completion.completed"),
         }
@@ -91,9 +91,9 @@ convert! {
 }
 
 convert! {
-    required Change = schema::Applied {
+    required Change = schema::StateChange {
         [siblings: "applied.siblings", dot, newly_owed] {Change { siblings, dot, newly_owed }}
-            = {schema::Applied { siblings, dot, newly_owed }}
+            = {schema::StateChange { siblings, dot, newly_owed }}
     }
 }
 
