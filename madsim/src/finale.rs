@@ -59,20 +59,20 @@ impl Inspector {
         }
     }
 
-    async fn makeshifts(&mut self) -> Result<Vec<Makeshift>, String> {
-        Ok(self.reports().await?.iter().map(|node| Makeshift::of(&node.report.counters)).collect())
+    async fn degradation_counters(&mut self) -> Result<Vec<DegradationCounters>, String> {
+        Ok(self.reports().await?.iter().map(|node| DegradationCounters::of(&node.report.counters)).collect())
     }
 }
 
 /// Counters of actions that are not necessary in a healthy cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Makeshift {
+struct DegradationCounters {
     sloppy_writes: u64,
     hints_stored: u64,
     suspicions: u64,
 }
 
-impl Makeshift {
+impl DegradationCounters {
     fn of(counters: &Counters) -> Self {
         let Counters { sloppy_writes, hints_stored, suspicions, .. } = *counters;
         Self { sloppy_writes, hints_stored, suspicions }
@@ -86,12 +86,12 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
         let wrong = match () {
             () if !report.serves => "does not serve".to_owned(),
             () if !report.suspected.is_empty() => format!("suspects {}", report.suspected.join("+")),
-            () if !report.down.is_empty() => format!("holds {} to be dead", report.down.join("+")),
-            () if report.requests_running > 0 => format!("{} requests are running", report.requests_running),
+            () if !report.down.is_empty() => format!("considers {} dead", report.down.join("+")),
+            () if report.requests_running > 0 => format!("still runs {} requests", report.requests_running),
             () if !report.hints.is_empty() => format!("keeps hints: {:?}", report.hints),
             () if !report.hints_idle => "has hints to deliver".to_owned(),
-            () if report.handoff_open > 0 => format!("{} partitions to hand over", report.handoff_open),
-            () if owed > 0 => format!("{owed} records on its disk are owed to others"),
+            () if report.handoff_open > 0 => format!("has {} partitions to hand over", report.handoff_open),
+            () if owed > 0 => format!("has hints: {owed} records on its disk are owed to others"),
             () => continue,
         };
         return Err(format!("{node} {wrong}"));
@@ -101,9 +101,9 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
         held.entry(partition.partition).or_default().push((partition.records, partition.bytes));
     }
     match held.iter().find(|(_, held)| held.len() != N || held.iter().any(|one| *one != held[0])) {
-        Some((partition, held)) => {
-            Err(format!("partition {partition} is held differently: {held:?} records and bytes"))
-        }
+        Some((partition, held)) => Err(format!(
+            "partition {partition} does not have exactly {N} equal replicas; their records and bytes are {held:?}"
+        )),
         None => Ok(()),
     }
 }
@@ -119,7 +119,7 @@ pub async fn be_healthy(
     shopper: &mut Shopper,
     nodes: usize,
 ) -> Result<(), String> {
-    let mut before = inspector.makeshifts().await?;
+    let mut before = inspector.degradation_counters().await?;
     for _ in 0..HEALTHY_WITHIN_ROUNDS {
         for node in 0..nodes {
             for cart in shop.carts() {
@@ -129,13 +129,15 @@ pub async fn be_healthy(
             }
         }
         inspector.wait_until_settled().await?;
-        let after = inspector.makeshifts().await?;
+        let after = inspector.degradation_counters().await?;
         if before == after {
             return Ok(());
         }
         before = after;
     }
-    Err(format!("a healthy cluster had to make do, in each of {HEALTHY_WITHIN_ROUNDS} rounds: {before:?}"))
+    Err(format!(
+        "a healthy cluster used fallbacks, stored hints or suspected nodes in each of {HEALTHY_WITHIN_ROUNDS} rounds: {before:?}"
+    ))
 }
 
 pub async fn judge_disks(cluster: &mut Cluster, shop: &Shop, trace: &Trace) -> Result<Verdict, String> {

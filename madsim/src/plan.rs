@@ -5,7 +5,7 @@ use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::random::Random;
+use crate::random::RandomSource;
 
 #[derive(Debug)]
 pub struct Plan {
@@ -60,7 +60,7 @@ fn latency(us: Range<u64>) -> Range<Duration> {
 
 impl Plan {
     pub fn of(seed: u64) -> Self {
-        let random = &mut Random::new(seed, 0);
+        let random = &mut RandomSource::new(seed, 0);
         let nodes = random.within(3..6);
         let load = random.time(3_000..7_000);
         let most = load.as_millis() as usize;
@@ -78,7 +78,7 @@ impl Plan {
 }
 
 impl Kind {
-    fn draw(random: &mut Random, nodes: usize) -> Self {
+    fn draw(random: &mut RandomSource, nodes: usize) -> Self {
         let node = random.below(nodes);
         let other = (node + random.within(1..nodes)) % nodes;
         match random.below(13) {

@@ -7,9 +7,9 @@ use std::time::Duration;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
-pub struct Random(ChaCha8Rng);
+pub struct RandomSource(ChaCha8Rng);
 
-impl Random {
+impl RandomSource {
     pub fn new(seed: u64, component: u64) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(component);

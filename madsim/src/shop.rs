@@ -10,7 +10,7 @@ use cartwheel_check::{History, Operation, Outcome, WriteId};
 
 use crate::cluster::FORWARD_TIMEOUT;
 use crate::http::{Client, Reply};
-use crate::random::Random;
+use crate::random::RandomSource;
 use crate::trace::Trace;
 
 /// The maximum number of nodes to which a client sends a request, one after another.
@@ -52,14 +52,14 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
 
 pub struct Shopper {
     number: u32,
-    random: Random,
+    random: RandomSource,
     clients: Vec<Client>,
 }
 
 impl Shopper {
     pub fn new(shop: &Shop, seed: u64, number: u32) -> Self {
         let clients = shop.nodes.iter().map(|node| Client::new(*node)).collect();
-        Self { number, random: Random::new(seed, 1 + u64::from(number)), clients }
+        Self { number, random: RandomSource::new(seed, 1 + u64::from(number)), clients }
     }
 }
 

@@ -63,7 +63,8 @@ impl Bucket {
         Put::new(self.clone(), Some(key.into()), &content.into())
     }
 
-    /// Writes a value under a new key, which the node generates. [`Written::key`](crate::Written::key) returns the key.
+    /// Writes a value under a new key, which the node generates. [`PutResponse::key`](crate::PutResponse::key) returns
+    /// the key.
     pub fn put_new(&self, content: impl Into<Content>) -> Put {
         Put::new(self.clone(), None, &content.into())
     }

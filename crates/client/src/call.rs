@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
-use cartwheel_riak::pb::message::Coded;
+use cartwheel_riak::pb::message::CodedMessage;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::ClientInner;
@@ -56,7 +56,7 @@ pub(crate) struct Call {
 }
 
 impl Call {
-    pub fn new<M: Coded>(message: &M, retry: RetryPolicy, timeout: Option<Duration>) -> Self {
+    pub fn new<M: CodedMessage>(message: &M, retry: RetryPolicy, timeout: Option<Duration>) -> Self {
         let mut frame = BytesMut::new();
         frame::put(&mut frame, message);
         Self { frame: frame.freeze(), retry, timeout }

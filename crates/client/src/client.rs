@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::Frame;
-use cartwheel_riak::pb::message::{Coded, RpbGetServerInfoResp};
+use cartwheel_riak::pb::message::{CodedMessage, RpbGetServerInfoResp};
 
 use crate::bucket::{Bucket, BucketType};
 use crate::builder::{Builder, Limits};
@@ -111,7 +111,7 @@ impl Client {
         self.inner.nodes.iter().map(|node| node.idle()).collect()
     }
 
-    pub(crate) async fn request<A: Coded + Default>(&self, call: &Call) -> Result<A, Error> {
+    pub(crate) async fn request<A: CodedMessage + Default>(&self, call: &Call) -> Result<A, Error> {
         decode(self.inner.call_single(call).await?, call.fate())
     }
 
@@ -134,7 +134,7 @@ impl fmt::Debug for Client {
     }
 }
 
-pub(crate) fn decode<A: Coded + Default>(Frame { code, body }: Frame, fate: Fate) -> Result<A, Error> {
+pub(crate) fn decode<A: CodedMessage + Default>(Frame { code, body }: Frame, fate: Fate) -> Result<A, Error> {
     if code != A::CODE {
         return Err(unexpected_code(code, A::CODE, fate));
     }

@@ -100,7 +100,7 @@ pub use get::Get;
 pub use listing::Listing;
 pub use object::{Context, Object};
 pub use props::Props;
-pub use put::{Put, Written};
+pub use put::{Put, PutResponse};
 pub use query::{Continuation, IndexEntry, Page, Query};
 pub use quorum::Quorum;
 pub use request_id::RequestId;
@@ -109,3 +109,7 @@ pub use tls::Tls;
 /// The earlier name of [`UnmetCondition`].
 #[deprecated(note = "use `UnmetCondition`")]
 pub type Unmet = UnmetCondition;
+
+/// The former name of [`PutResponse`].
+#[deprecated(note = "renamed to `PutResponse`")]
+pub type Written = PutResponse;

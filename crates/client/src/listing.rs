@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::message::{
-    Coded, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp,
+    CodedMessage, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp,
 };
 use futures_util::stream::{Stream, StreamExt, TryStreamExt, try_unfold};
 use tokio::time::timeout;
@@ -44,7 +44,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
         part: impl Fn(A) -> Part<T> + Send + Sync + 'static,
     ) -> Self
     where
-        A: Coded + Default + 'static,
+        A: CodedMessage + Default + 'static,
     {
         let state = ListingState { client, call, part, lease: None, items: VecDeque::new(), is_over: false };
         Self::new(try_unfold(state, async |mut state| Ok(state.next().await?.map(|item| (item, state)))))
@@ -85,7 +85,7 @@ struct ListingState<T, P> {
 impl<T, P> ListingState<T, P> {
     async fn next<A>(&mut self) -> Result<Option<T>, Error>
     where
-        A: Coded + Default,
+        A: CodedMessage + Default,
         P: Fn(A) -> Part<T>,
     {
         loop {

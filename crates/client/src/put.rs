@@ -26,7 +26,7 @@ pub struct Put {
 /// The result of a successful write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Written {
+pub struct PutResponse {
     /// The key that was written. The node generates it if the request had none.
     pub key: Bytes,
     /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head) was set. It
@@ -100,7 +100,7 @@ impl Put {
     /// # Errors
     ///
     /// See [`Error`]. [`Error::fate`] tells whether the value may have been written.
-    pub async fn send(self) -> Result<Written, Error> {
+    pub async fn send(self) -> Result<PutResponse, Error> {
         let Self { bucket, mut message, timeout, id } = self;
         // Nodes that do not remember the ids of writes would generate a new key for each attempt.
         let retry = match message.key {
@@ -110,11 +110,11 @@ impl Put {
         message.request_id = bucket.client.write_id(id);
         let response: RpbPutResp = bucket.client.request(&Call::new(&message, retry, timeout)).await?;
         let returns_object = [message.return_body, message.return_head].contains(&Some(true));
-        Ok(Written {
+        Ok(PutResponse {
             key: response.key.or(message.key).unwrap_or_default(),
             object: returns_object.then(|| Object::new(response.content, response.vclock)),
         })
     }
 }
 
-awaited!(Put => Written);
+awaited!(Put => PutResponse);

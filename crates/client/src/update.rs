@@ -10,7 +10,7 @@ use crate::bucket::Bucket;
 use crate::content::Content;
 use crate::error::{Error, UnmetCondition};
 use crate::object::Object;
-use crate::put::Written;
+use crate::put::PutResponse;
 
 const ATTEMPTS_MAX: u32 = 32;
 
@@ -26,7 +26,7 @@ impl Bucket {
     ///
     /// Fails like a read or a write. [`Error::fate`] tells whether the value may have been written. If it is unknown, the
     /// client does not repeat the update, because `change` would then be applied to its own result.
-    pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<Written, Error>
+    pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
         C: Into<Content>,
@@ -48,7 +48,7 @@ impl Bucket {
         &self,
         key: impl Into<Bytes>,
         mut change: F,
-    ) -> Result<Written, Error>
+    ) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
         C: Into<Content>,

@@ -6,11 +6,11 @@ use core::time::Duration;
 
 use crate::coverage::{CoverageReply, CoverageRequest};
 use crate::datatype::{Op, Refusal};
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-pub use crate::former_names::Unfit;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+pub use crate::former_names::{Invalid, Unfit};
 use crate::id::{CallId, NodeId, RequestId};
 use crate::key::Key;
-use crate::membership::{Bucket, Change, Contact, MemberStatus, Opaque, Plan, PlanError, Props};
+use crate::membership::{Bucket, Change, Contact, MemberStatus, MetadataValue, Plan, PlanError, Props};
 use crate::message::Message;
 use crate::ring::{Partition, Phase, RingVersion};
 use crate::storage::{StorageCompletion, StorageRequest};
@@ -134,7 +134,7 @@ pub enum AdminOp {
     SetTypeProps { name: Vec<u8>, props: Props },
     /// Change the metadata that all nodes store for their drivers. `None` removes an entry. Either all changes are
     /// applied, or none.
-    SetMetadata { changes: Vec<(Vec<u8>, Option<Opaque>)> },
+    SetMetadata { changes: Vec<(Vec<u8>, Option<MetadataValue>)> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -154,12 +154,12 @@ pub struct ReadOptions {
     pub pr: Option<Quorum>,
     /// The number of distinct nodes among them. `None`: use the bucket's value. This acts as a second R.
     pub node_confirms: Option<u8>,
-    /// True if a "not found" from a home counts towards R. `None`: use the bucket's value.
+    /// This is true if a "not found" from a home counts towards R. `None`: the bucket's value applies.
     pub notfound_ok: Option<bool>,
-    /// True if a majority of homes without the key is enough for a "not found" response. This only matters if
-    /// `notfound_ok` is off. `None`: use the bucket's value.
+    /// This is true if a majority of homes without the key is enough for a "not found" response. It only matters if
+    /// `notfound_ok` is off. `None`: the bucket's value applies.
     pub basic_quorum: Option<bool>,
-    /// True if fallbacks may reply for homes.
+    /// This is true if fallbacks may reply for homes.
     pub sloppy: bool,
     /// The number of homes of the key. `None`: use the bucket's value, which is also the maximum.
     pub n: Option<u8>,
@@ -191,8 +191,8 @@ pub struct WriteOptions {
     pub dw: Option<Quorum>,
     /// The number of distinct nodes among them. `None`: use the bucket's value. This also acts as a second W.
     pub node_confirms: Option<u8>,
-    /// True if fallbacks may store the write for homes. If not, the put needs W homes, and only the coordinator stores
-    /// hints.
+    /// This is true if fallbacks may store the write for homes. If not, the put needs W homes, and only the coordinator
+    /// stores hints.
     pub sloppy: bool,
     /// The number of homes of the key. `None`: use the bucket's value, which is also the maximum.
     pub n: Option<u8>,
@@ -302,7 +302,7 @@ impl Answer {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientError {
     /// The request is not valid here. Nothing was done.
-    Invalid(Invalid),
+    Invalid(InvalidRequest),
     /// This node has too many requests in flight. Nothing was done.
     Overloaded { limit: u32 },
     /// The time limit has passed. `got` nodes may have stored the put, and more may follow.
@@ -326,7 +326,7 @@ pub enum ClientError {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Invalid {
+pub enum InvalidRequest {
     /// A quorum is zero, or greater than N.
     Quorum { asked: u8, n: u8 },
     /// The requested N is zero, or greater than the configured N.
@@ -338,13 +338,13 @@ pub enum Invalid {
 impl fmt::Display for ClientError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Invalid(Invalid::Quorum { asked, n }) => {
+            Self::Invalid(InvalidRequest::Quorum { asked, n }) => {
                 write!(f, "quorum {asked} is not within 1..={n}; nothing was done")
             }
-            Self::Invalid(Invalid::Replicas { asked, n }) => {
+            Self::Invalid(InvalidRequest::Replicas { asked, n }) => {
                 write!(f, "n {asked} is not within 1..={n}; nothing was done")
             }
-            Self::Invalid(Invalid::OneValue) => {
+            Self::Invalid(InvalidRequest::OneValue) => {
                 write!(f, "data types need a bucket that keeps siblings; nothing was done")
             }
             Self::Overloaded { limit } => {
@@ -371,8 +371,8 @@ impl fmt::Display for ClientError {
 
 impl core::error::Error for ClientError {}
 
-impl From<Invalid> for ClientError {
-    fn from(invalid: Invalid) -> Self {
+impl From<InvalidRequest> for ClientError {
+    fn from(invalid: InvalidRequest) -> Self {
         Self::Invalid(invalid)
     }
 }

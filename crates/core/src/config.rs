@@ -104,7 +104,7 @@ pub struct Config {
     /// when the client repeats it.
     pub request_memory_max: u32,
     /// The mechanisms that make replicas converge.
-    pub healing: Healing,
+    pub healing: RepairMechanisms,
     /// A planted bug. Only the simulator sets this.
     pub flaw: Option<Flaw>,
 }
@@ -148,7 +148,7 @@ impl Config {
             requests_max: 10_000,
             storage_inflight_max: 50_000,
             request_memory_max: 4_096,
-            healing: Healing::default(),
+            healing: RepairMechanisms::default(),
             flaw: None,
         }
     }
@@ -218,7 +218,7 @@ impl Config {
 /// The mechanisms that make replicas converge. A real node uses all of them. The simulator switches some of them off,
 /// because each one hides the failures of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Healing {
+pub struct RepairMechanisms {
     /// Homes compare their partitions. If this is off, a node still fetches the data of a lost disk, and the data that
     /// it misses as a new home.
     pub anti_entropy: bool,
@@ -229,7 +229,7 @@ pub struct Healing {
     pub hints: bool,
 }
 
-impl Default for Healing {
+impl Default for RepairMechanisms {
     fn default() -> Self {
         Self { anti_entropy: true, read_repair: true, hints: true }
     }

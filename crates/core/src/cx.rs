@@ -39,16 +39,17 @@ pub(crate) struct Env {
     pub cluster_digest: ClusterDigest,
     /// The partitions that this node is a home of, but has not recovered yet after its disk was lost.
     pub recovering: BTreeSet<Partition>,
-    /// True if this node may store writes without a hint for keys of which it is not a home. This happens if it was a
-    /// home before, or if hints took too much space.
+    /// This is true if the node may store writes without a hint for keys of which it is not a home. That happens if it
+    /// was a home before, or if hints took too much space.
     pub may_lack_hints: bool,
-    /// True if the status of a member has changed, and the state machines have not reacted yet.
+    /// This is true if the status of a member has changed, and the state machines have not reacted yet.
     pub members_changed: bool,
-    /// True if the number of homes of some keys has changed while ownership moves. This node may have to fetch more.
+    /// This is true if the number of homes of some keys has changed while ownership moves. This node may have to fetch
+    /// more.
     pub replica_counts_changed: bool,
-    /// True if the node has just noticed that its disk was lost, and must start a recovery.
+    /// This is true if the node has just noticed that its disk was lost, and must start a recovery.
     pub needs_recovery: bool,
-    /// True if the store is an old copy. The node then ignores all inputs.
+    /// This is true if the store is an old copy. The node then ignores all inputs.
     pub is_outdated: bool,
     /// The number of commits in the store. `None`: the driver has not reported it yet.
     commits: Option<Commits>,

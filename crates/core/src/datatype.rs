@@ -35,13 +35,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use self::dots::DotStore;
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-pub use crate::former_names::Held;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+pub use crate::former_names::{Deferred, Held, Recent, Removed};
 use crate::id::RequestId;
 use crate::version::{Dot, VersionVector};
 
-pub use counter::{Count, Counter, REQUESTS_MAX, Recent};
-pub use deferred::{Deferred, Removal, Removed};
+pub use counter::{Count, Counter, REQUESTS_MAX, RecentRequest};
+pub use deferred::{DeferredRemovals, Removal, RemovalTarget};
 pub use dots::DotSet;
 pub use hll::{Hll, PRECISION_DEFAULT, PRECISION_MAX, PRECISION_MIN};
 pub use map::{Entry, Field, FieldKind, FieldValue, Map};
@@ -53,14 +53,14 @@ pub use set::Set;
 /// The maximum depth of nested maps, including the outermost map.
 pub const DEPTH_MAX: usize = 16;
 
-/// The maximum number of [deferred removes](Deferred) in one value.
+/// The maximum number of [deferred removes](DeferredRemovals) in one value.
 pub const DEFERRED_MAX: usize = 1_024;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataType {
     clock: VersionVector,
     state: State,
-    deferred: Deferred,
+    deferred: DeferredRemovals,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -95,11 +95,11 @@ impl DataType {
             Kind::Hll => State::Hll(Hll::new(PRECISION_MAX)),
             Kind::GSet => State::GSet(BTreeSet::new()),
         };
-        Self { clock: VersionVector::EMPTY, state, deferred: Deferred::default() }
+        Self { clock: VersionVector::EMPTY, state, deferred: DeferredRemovals::default() }
     }
 
     /// Creates a value that came from a peer or a disk.
-    pub fn from_parts(clock: VersionVector, state: State, deferred: Deferred) -> Self {
+    pub fn from_parts(clock: VersionVector, state: State, deferred: DeferredRemovals) -> Self {
         Self { clock, state, deferred }
     }
 
@@ -113,7 +113,7 @@ impl DataType {
     }
 
     /// Returns the removes that wait for missing dots.
-    pub fn deferred(&self) -> &Deferred {
+    pub fn deferred(&self) -> &DeferredRemovals {
         &self.deferred
     }
 
@@ -212,7 +212,7 @@ impl DataType {
     fn apply_deferred(&mut self) {
         for (seen, Removal { path, removed }) in self.deferred.removals() {
             match (&mut self.state, removed) {
-                (State::Set(set), Removed::Element(element)) => set.remove_known(element, &seen),
+                (State::Set(set), RemovalTarget::Element(element)) => set.remove_known(element, &seen),
                 (State::Map(map), removed) => map.remove_known(path, removed, &seen),
                 _ => {}
             }
@@ -252,7 +252,7 @@ impl OpRun<'_> {
                 None => set.remove(element)?,
                 Some(seen) => {
                     set.remove_known(element, seen);
-                    self.defer(Removed::Element(element.clone()));
+                    self.defer(RemovalTarget::Element(element.clone()));
                 }
             }
         }
@@ -264,9 +264,9 @@ impl OpRun<'_> {
             match self.seen {
                 None => map.remove(field)?,
                 Some(seen) => {
-                    map.remove_known(core::slice::from_ref(field), &Removed::Field, seen);
+                    map.remove_known(core::slice::from_ref(field), &RemovalTarget::Field, seen);
                     self.path.push(field.clone());
-                    self.defer(Removed::Field);
+                    self.defer(RemovalTarget::Field);
                     self.path.pop();
                 }
             }
@@ -303,12 +303,12 @@ impl OpRun<'_> {
             (FlagOp::Disable, None) => flag.0.clear(),
             (FlagOp::Disable, Some(seen)) => {
                 flag.remove_dots(seen);
-                self.defer(Removed::Flag);
+                self.defer(RemovalTarget::Flag);
             }
         }
     }
 
-    fn defer(&mut self, removed: Removed) {
+    fn defer(&mut self, removed: RemovalTarget) {
         self.deferred.push(Removal { path: self.path.clone(), removed });
     }
 }

@@ -1,15 +1,18 @@
 //! The names of public items in earlier releases, so that programs for these releases still compile. New code uses the
 //! present names.
+//!
+//! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor
+//! `use Enum::Variant`. The compiler does not warn about the use of such a name.
 
 use alloc::vec::Vec;
 
 use crate::boundary::{Answer, Condition, UnmetCondition};
-use crate::config::Config;
+use crate::config::{Config, RepairMechanisms};
 use crate::coverage::EntryPage;
-use crate::datatype::MergedValue;
+use crate::datatype::{MergedValue, RecentRequest};
 use crate::id::NodeId;
 use crate::key::Key;
-use crate::membership::{Bucket, Cluster, EffectiveProps, LastBoot, UnknownProps};
+use crate::membership::{Bucket, Cluster, EffectiveProps, IgnoredSwimMessages, LastBoot, UnknownProps};
 use crate::node::Status;
 use crate::replica::{AfterLastHint, UpdateError, WriteContent};
 use crate::ring::{Partition, Ring};
@@ -51,6 +54,34 @@ pub type Written = WriteContent;
 /// The former name of [`RecordSummary`].
 #[deprecated(note = "renamed to `RecordSummary`")]
 pub type Name = RecordSummary;
+
+/// The former name of [`RecentRequest`].
+#[deprecated(note = "renamed to `RecentRequest`")]
+pub type Recent = RecentRequest;
+
+/// The former name of [`IgnoredSwimMessages`].
+#[deprecated(note = "renamed to `IgnoredSwimMessages`")]
+pub type SwimIgnored = IgnoredSwimMessages;
+
+/// The former name of [`RepairMechanisms`].
+#[deprecated(note = "renamed to `RepairMechanisms`")]
+pub type Healing = RepairMechanisms;
+
+/// The former name of [`InvalidRequest`](crate::boundary::InvalidRequest).
+#[deprecated(note = "renamed to `InvalidRequest`")]
+pub use crate::boundary::InvalidRequest as Invalid;
+
+/// The former name of [`DeferredRemovals`](crate::datatype::DeferredRemovals).
+#[deprecated(note = "renamed to `DeferredRemovals`")]
+pub use crate::datatype::DeferredRemovals as Deferred;
+
+/// The former name of [`RemovalTarget`](crate::datatype::RemovalTarget).
+#[deprecated(note = "renamed to `RemovalTarget`")]
+pub use crate::datatype::RemovalTarget as Removed;
+
+/// The former name of [`MetadataValue`](crate::membership::MetadataValue).
+#[deprecated(note = "renamed to `MetadataValue`")]
+pub use crate::membership::MetadataValue as Opaque;
 
 impl Condition {
     /// The former name of [`unmet`](Self::unmet).

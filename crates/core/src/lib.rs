@@ -59,13 +59,14 @@ pub mod time;
 pub mod version;
 
 pub use background::BackgroundStatus;
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-pub use boundary::Unfit;
 pub use boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
-    Event, Input, Invalid, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition, WriteOptions,
+    Event, Input, InvalidRequest, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
+    WriteOptions,
 };
-pub use config::{Boot, Config, ConfigError, Healing};
+pub use config::{Boot, Config, ConfigError, RepairMechanisms};
 pub use coordinator::quorum::Needs;
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+pub use former_names::{Healing, Invalid, Unfit};
 pub use key::Key;
 pub use node::{Node, Status};

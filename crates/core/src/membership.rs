@@ -22,7 +22,7 @@ mod types;
 mod unknown_props;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
-pub use crate::former_names::{Others, Rules};
+pub use crate::former_names::{Opaque, Others, Rules, SwimIgnored};
 pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
@@ -31,7 +31,7 @@ pub(crate) use liveness::{Liveness, on_probe_timer};
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;
 pub use metadata::{
-    METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataError, Opaque,
+    METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataError, MetadataValue,
 };
 pub use plan::{Change, Departure, Plan, PlanError};
 pub use props::{
@@ -42,7 +42,7 @@ pub use register::Register;
 pub(crate) use startup::StartupState;
 pub(crate) use store_copies::StoreMarks;
 pub use store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};
-pub use swim::SwimIgnored;
+pub use swim::IgnoredSwimMessages;
 pub(crate) use swim::SwimTimer;
 pub use types::{BucketType, Datatype, TYPES_MAX, TypeError};
 pub use unknown_props::{

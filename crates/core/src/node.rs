@@ -15,8 +15,8 @@ use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
 use crate::membership::{
-    BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, LastBoot,
-    NotReadyReason, SwimIgnored,
+    BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, IgnoredSwimMessages,
+    LastBoot, NotReadyReason,
 };
 use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder};
 use crate::ring::RingVersion;
@@ -204,7 +204,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns the number of failure detection messages that this node ignored.
-    pub fn swim_ignored(&self) -> SwimIgnored {
+    pub fn swim_ignored(&self) -> IgnoredSwimMessages {
         self.node.machines.failure_detector.ignored()
     }
 

@@ -80,7 +80,7 @@ pub struct Page {
 pub struct RecordSummary {
     /// The digest of its versions. `None`: the store has no record of the key.
     pub digest: Option<Digest>,
-    /// True if the record has a hint for any home.
+    /// This is true if the record has a hint for any home.
     pub is_owed: bool,
 }
 

@@ -15,11 +15,11 @@ mod props;
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::{Answer, ClientError, ClientOp, Invalid, Key, Quorum};
+use cartwheel_core::{Answer, ClientError, ClientOp, InvalidRequest, Key, Quorum};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{
-    Coded, DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
+    CodedMessage, DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
     RpbCounterUpdateReq, RpbCounterUpdateResp, RpbErrorResp, RpbGetBucketKeyPreflistResp, RpbGetBucketReq,
     RpbGetBucketResp, RpbGetClientIdResp, RpbGetResp, RpbGetServerInfoResp, RpbIndexReq, RpbIndexResp,
     RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbPutResp, RpbSetBucketReq,
@@ -129,14 +129,14 @@ impl Replay {
         };
         match quorum {
             Quorum::Count(asked) if asked > DEFAULTS.n => {
-                Err(ClientError::Invalid(Invalid::Quorum { asked, n: DEFAULTS.n }))
+                Err(ClientError::Invalid(InvalidRequest::Quorum { asked, n: DEFAULTS.n }))
             }
             _ => self.node.run(key, op),
         }
     }
 }
 
-fn framed<M: Coded>(message: &M) -> Frame {
+fn framed<M: CodedMessage>(message: &M) -> Frame {
     Frame { code: M::CODE, body: message.encode_to_vec().into() }
 }
 

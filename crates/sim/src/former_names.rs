@@ -9,6 +9,7 @@ use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientError, Input, Output};
 
 use crate::corpus::KeptScenario;
+use crate::replay::{HomeHints, PendingMessage};
 use crate::report::page::{PageHead, write_with_head};
 use crate::scenario::{Promise, VisitSpec};
 use crate::streams::SplitMix64;
@@ -50,6 +51,14 @@ pub type Next = NextStep;
 /// The former name of [`WriteSet`].
 #[deprecated(note = "renamed to `WriteSet`")]
 pub type Places = WriteSet;
+
+/// The former name of [`PendingMessage`].
+#[deprecated(note = "renamed to `PendingMessage`")]
+pub type UnderWay = PendingMessage;
+
+/// The former name of [`HomeHints`].
+#[deprecated(note = "renamed to `HomeHints`")]
+pub type HintsFor = HomeHints;
 
 /// The former name of [`write_with_head`].
 #[deprecated(note = "renamed to `write_with_head`")]

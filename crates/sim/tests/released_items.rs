@@ -1,6 +1,8 @@
 //! Lists the public items of the releases 3bf0cfc and 45a35dd, which programs use. All of them must exist in every
 //! later release: a renamed item leaves a deprecated alias.
 //!
+//! A renamed tuple struct must keep its constructor, and the variants of a renamed enum must remain importable.
+//!
 //! If this file does not compile, restore the missing name. Add new items when they have been released.
 
 #![allow(deprecated, unused_imports, reason = "this only checks that the names exist")]
@@ -94,6 +96,7 @@ mod core {
         UnmetCondition [ Found NotFound Modified ];
         WriteOptions { w pw dw node_confirms sloppy n condition };
     }
+    use cartwheel_core::Invalid::{OneValue, Replicas};
 }
 
 mod core_anti_entropy {
@@ -183,6 +186,8 @@ mod core_datatype {
         SetOp { adds removes };
         State [ Counter Set Map Hll GSet ];
     }
+    use cartwheel_core::datatype::Removed::Element;
+    const _: fn(Deferred) -> Deferred = |Deferred(removals)| Deferred(removals);
 }
 
 mod core_flaw {
@@ -256,6 +261,7 @@ mod core_membership {
         TypeError [ Default Undefined AlreadyActive NotActive Name TooMany Props ];
         UnknownProps ( is_empty get insert iter len bytes );
     }
+    const _: fn(Opaque) -> Opaque = |Opaque(bytes)| Opaque(bytes);
 }
 
 mod core_message {

@@ -6,7 +6,7 @@ use std::fmt;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Value, Version};
 use cartwheel_core::{Key, Node};
-use cartwheel_sim::replay::{HintsFor, KeyPlace, NodeState, RecordState, VersionState, View};
+use cartwheel_sim::replay::{HomeHints, KeyPlace, NodeState, RecordState, VersionState, View};
 use cartwheel_sim::trace::{data_type_in_words, text_of};
 use serde::Serialize;
 
@@ -117,7 +117,7 @@ fn node_situation(
     const SILENCE_NS_MAX: u64 = 5_000_000_000;
     let is_up = at_ns <= replayed.ends_ns.saturating_add(SILENCE_NS_MAX);
     let hints = core.filter(|_| is_up).map(|core| core.status().hints()).unwrap_or_default();
-    let hints = hints.into_iter().map(|(home, total)| HintsFor {
+    let hints = hints.into_iter().map(|(home, total)| HomeHints {
         home: home.to_string(),
         keys: total.keys,
         bytes: total.bytes,

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use parquet::basic::{Compression, LogicalType, Repetition, Type as Physical};
+use parquet::basic::{Compression, LogicalType, Repetition, Type as PhysicalType};
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::ByteArray;
 use parquet::errors::ParquetError;
@@ -49,10 +49,10 @@ fn try_write(frame: &Frame, out: &mut (impl Write + Send)) -> Result<(), Parquet
 fn schema(columns: &[Column]) -> Result<TypePtr, ParquetError> {
     let field = |column: &Column| {
         let (physical, logical) = match column.kind {
-            Kind::Int => (Physical::INT64, None),
-            Kind::Float => (Physical::DOUBLE, None),
-            Kind::Bool => (Physical::BOOLEAN, None),
-            Kind::Text => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
+            Kind::Int => (PhysicalType::INT64, None),
+            Kind::Float => (PhysicalType::DOUBLE, None),
+            Kind::Bool => (PhysicalType::BOOLEAN, None),
+            Kind::Text => (PhysicalType::BYTE_ARRAY, Some(LogicalType::String)),
         };
         let field = Type::primitive_type_builder(&column.name, physical)
             .with_repetition(Repetition::OPTIONAL)
@@ -114,10 +114,10 @@ pub fn read(file: File) -> Result<Frame, ParquetError> {
 fn column(field: &Type) -> Result<Column, ParquetError> {
     let physical = field.is_primitive().then(|| field.get_physical_type());
     let kind = match physical {
-        Some(Physical::INT64) => Kind::Int,
-        Some(Physical::DOUBLE) => Kind::Float,
-        Some(Physical::BOOLEAN) => Kind::Bool,
-        Some(Physical::BYTE_ARRAY) => Kind::Text,
+        Some(PhysicalType::INT64) => Kind::Int,
+        Some(PhysicalType::DOUBLE) => Kind::Float,
+        Some(PhysicalType::BOOLEAN) => Kind::Bool,
+        Some(PhysicalType::BYTE_ARRAY) => Kind::Text,
         _ => return Err(unsupported_type(field.name())),
     };
     Ok(Column::new(field.name(), kind))

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{
-    Coded, IndexQueryType, RpbGetReq, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq,
+    CodedMessage, IndexQueryType, RpbGetReq, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq,
     RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp, RpbPair, RpbPutReq, RpbPutResp,
 };
 use serde_json::{Value, json};
@@ -96,9 +96,9 @@ fn keys_at(to: SocketAddr, path: &str) -> Result<BTreeSet<String>, String> {
     }
 }
 
-fn read_stream<M: Coded + Default>(
+fn read_stream<M: CodedMessage + Default>(
     client: &mut Client,
-    ask: &impl Coded,
+    ask: &impl CodedMessage,
     is_done: impl Fn(&M) -> bool,
 ) -> Vec<M> {
     client.send(ask).expect("sent");

@@ -8,8 +8,9 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{
-    Coded, RpbContent, RpbDelReq, RpbErrorResp, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp,
-    RpbGetReq, RpbGetResp, RpbGetServerInfoResp, RpbMapRedReq, RpbPair, RpbPutReq, RpbPutResp,
+    CodedMessage, RpbContent, RpbDelReq, RpbErrorResp, RpbGetBucketKeyPreflistReq,
+    RpbGetBucketKeyPreflistResp, RpbGetReq, RpbGetResp, RpbGetServerInfoResp, RpbMapRedReq, RpbPair,
+    RpbPutReq, RpbPutResp,
 };
 use prost::Message;
 
@@ -42,7 +43,7 @@ impl Client {
     }
 
     /// Sends a message without waiting for the response.
-    pub fn send(&mut self, message: &impl Coded) -> io::Result<()> {
+    pub fn send(&mut self, message: &impl CodedMessage) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         frame::put(&mut bytes, message);
         self.stream.write_all(&bytes)
@@ -72,7 +73,7 @@ impl Client {
     }
 
     /// Sends a message, and returns the response.
-    pub fn ask<M: Coded + Default>(&mut self, message: &impl Coded) -> Result<M, String> {
+    pub fn ask<M: CodedMessage + Default>(&mut self, message: &impl CodedMessage) -> Result<M, String> {
         self.send(message).expect("sent");
         self.expect()
     }
@@ -85,7 +86,7 @@ impl Client {
     }
 
     /// Receives the response to an earlier message. An error response is returned as its text.
-    pub fn expect<M: Coded + Default>(&mut self) -> Result<M, String> {
+    pub fn expect<M: CodedMessage + Default>(&mut self) -> Result<M, String> {
         let frame = self.receive().expect("an answer").expect("it has not hung up");
         if let Some(why) = error_of(&frame) {
             return Err(why);

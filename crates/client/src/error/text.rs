@@ -77,7 +77,7 @@ fn parse_unmet_quorum(text: &str) -> Option<(String, u32, u32)> {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::coverage::{CoverageError, Query};
-    use cartwheel_core::{ClientError, Invalid, datatype};
+    use cartwheel_core::{ClientError, InvalidRequest, datatype};
     use cartwheel_riak::pb::frame::FrameError;
     use cartwheel_riak::pb::{Refusal, listing_refusal};
 
@@ -125,8 +125,8 @@ mod tests {
             Refusal::IndexTooLong("age_int".to_owned()),
             Refusal::Unsupported("asis"),
             Refusal::ValueTooLarge { limit: 8 },
-            Refusal::Failed(ClientError::Invalid(Invalid::Quorum { asked: 0, n: 3 })),
-            Refusal::Failed(ClientError::Invalid(Invalid::Replicas { asked: 9, n: 3 })),
+            Refusal::Failed(ClientError::Invalid(InvalidRequest::Quorum { asked: 0, n: 3 })),
+            Refusal::Failed(ClientError::Invalid(InvalidRequest::Replicas { asked: 9, n: 3 })),
             Refusal::Failed(ClientError::Refused(datatype::Refusal::TooDeep { max: 16 })),
             Refusal::Failed(ClientError::Refused(datatype::Refusal::TooManyDeferred { max: 1_024 })),
         ];

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::frame::{self, Frame};
-use cartwheel_riak::pb::message::{Coded, RpbErrorResp};
+use cartwheel_riak::pb::message::{CodedMessage, RpbErrorResp};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -36,7 +36,7 @@ pub struct ScriptedNode {
 }
 
 impl Reply {
-    pub fn message<M: Coded>(message: &M) -> Self {
+    pub fn message<M: CodedMessage>(message: &M) -> Self {
         let mut bytes = BytesMut::new();
         frame::put(&mut bytes, message);
         Self::Bytes(bytes)

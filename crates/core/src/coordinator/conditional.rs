@@ -24,7 +24,7 @@ pub(crate) struct ConditionalPut {
     /// The condition of the client. `None`: the local data type has refused the change.
     pub condition: Option<Condition>,
     pub put: PutRequest,
-    /// True if the get has found a version that an earlier attempt of the same request wrote.
+    /// This is true if the get has found a version that an earlier attempt of the same request wrote.
     pub is_done: bool,
 }
 

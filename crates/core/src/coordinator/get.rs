@@ -78,7 +78,7 @@ struct Get {
     fallbacks: Vec<NodeId>,
     /// The homes of the partition that are not homes of this key, and were not asked yet.
     other_homes: Vec<NodeId>,
-    /// True if keys of this bucket may have been written when they had fewer homes than now.
+    /// This is true if keys of this bucket may have been written when they had fewer homes than now.
     may_have_had_fewer_homes: bool,
     merged: Siblings,
     expires_at: Instant,
@@ -91,9 +91,9 @@ struct ReplicaRead {
     role: Role,
     /// The time of the last request to the node.
     sent_at: Instant,
-    /// True if this request has exceeded the replica timeout.
+    /// The request is overdue once it has exceeded the replica timeout.
     is_overdue: bool,
-    /// True if this request was for the node's state, whatever its size.
+    /// This is true if the request was for the node's state, whatever its size.
     needs_state: bool,
     /// The digest that the node has sent instead of its state.
     digest: Option<Digest>,

@@ -66,7 +66,7 @@ struct ActiveListing {
     /// The last entry in the present part or in an earlier one.
     last: Option<Entry>,
     part: PartBuilder,
-    /// True if the caller waits for a part.
+    /// This is true if the caller waits for a part.
     is_part_requested: bool,
     expires_at: Instant,
 }

@@ -44,9 +44,9 @@ pub(crate) struct PutRequest {
     pub write: Arc<Write>,
     pub needs: Needs,
     pub expires_at: Instant,
-    /// True if another node was asked to coordinate the put, and has not reported that it did nothing.
+    /// This is true if another node was asked to coordinate the put, and has not reported that it did nothing.
     pub may_be_done: bool,
-    /// True if the local data type has refused the change before, and this node has read the key since.
+    /// This is true if the local data type has refused the change before, and the node has read the key since.
     pub was_refused: bool,
 }
 

@@ -3,7 +3,7 @@
 
 use alloc::vec::Vec;
 
-use crate::boundary::{ClientError, Invalid, Quorum, QuorumKind, ReadOptions, WriteOptions};
+use crate::boundary::{ClientError, InvalidRequest, Quorum, QuorumKind, ReadOptions, WriteOptions};
 use crate::config::Config;
 use crate::id::NodeId;
 use crate::membership::EffectiveProps;
@@ -11,14 +11,14 @@ use crate::membership::EffectiveProps;
 impl Quorum {
     /// Returns the number of nodes that this quorum requires if there are `n` homes. `default` replaces
     /// [`Quorum::Default`].
-    pub fn resolve(self, default: Self, n: u8) -> Result<u8, Invalid> {
+    pub fn resolve(self, default: Self, n: u8) -> Result<u8, InvalidRequest> {
         let count = match if self == Self::Default { default } else { self } {
             Self::One => 1,
             Self::Default | Self::Majority => n / 2 + 1,
             Self::All => n,
             Self::Count(count) => count,
         };
-        if (1..=n).contains(&count) { Ok(count) } else { Err(Invalid::Quorum { asked: count, n }) }
+        if (1..=n).contains(&count) { Ok(count) } else { Err(InvalidRequest::Quorum { asked: count, n }) }
     }
 }
 
@@ -31,19 +31,19 @@ pub struct Needs {
     pub total: u8,
     /// The number of homes among them: PR or PW.
     pub homes: u8,
-    /// True if fallbacks may reply for homes.
+    /// This is true if fallbacks may reply for homes.
     pub sloppy: bool,
 }
 
 impl Needs {
-    pub fn of_read(options: &ReadOptions, props: &EffectiveProps) -> Result<Self, Invalid> {
+    pub fn of_read(options: &ReadOptions, props: &EffectiveProps) -> Result<Self, InvalidRequest> {
         let n = resolve_n(options.n, props.n)?;
         let r = options.r.resolve(reduce_to(props.r, n), n)?;
         let total = r.max(resolve_node_confirms(options.node_confirms, props, n)?);
         Ok(Self { n, total, homes: resolve_optional(options.pr, props.pr, n)?, sloppy: options.sloppy })
     }
 
-    pub fn of_write(options: &WriteOptions, props: &EffectiveProps) -> Result<Self, Invalid> {
+    pub fn of_write(options: &WriteOptions, props: &EffectiveProps) -> Result<Self, InvalidRequest> {
         let n = resolve_n(options.n, props.n)?;
         let w = options.w.resolve(reduce_to(props.w, n), n)?;
         let dw = resolve_optional(options.dw, props.dw, n)?;
@@ -53,7 +53,7 @@ impl Needs {
 
     /// Checks whether a node with `config` can meet these needs. They may come from another node, which may know
     /// properties of the bucket that have not arrived here yet.
-    pub fn validate(&self, config: &Config) -> Result<(), Invalid> {
+    pub fn validate(&self, config: &Config) -> Result<(), InvalidRequest> {
         resolve_n(Some(self.n), config.n)?;
         Quorum::Count(self.total).resolve(Quorum::One, self.n)?;
         check_at_most(self.homes, self.n).map(|_| ())
@@ -75,7 +75,7 @@ pub(crate) struct NotFoundRules {
 }
 
 impl GetNeeds {
-    pub fn of(options: &ReadOptions, props: &EffectiveProps) -> Result<Self, Invalid> {
+    pub fn of(options: &ReadOptions, props: &EffectiveProps) -> Result<Self, InvalidRequest> {
         let notfound_ok = options.notfound_ok.unwrap_or(props.notfound_ok);
         let basic_quorum = options.basic_quorum.unwrap_or(props.basic_quorum);
         Ok(Self {
@@ -85,11 +85,11 @@ impl GetNeeds {
     }
 }
 
-fn resolve_n(requested: Option<u8>, n_max: u8) -> Result<u8, Invalid> {
+fn resolve_n(requested: Option<u8>, n_max: u8) -> Result<u8, InvalidRequest> {
     match requested {
         None => Ok(n_max),
         Some(n) if (1..=n_max).contains(&n) => Ok(n),
-        Some(asked) => Err(Invalid::Replicas { asked, n: n_max }),
+        Some(asked) => Err(InvalidRequest::Replicas { asked, n: n_max }),
     }
 }
 
@@ -99,7 +99,7 @@ fn reduce_to(default: Quorum, n: u8) -> Quorum {
 }
 
 /// Returns the number of nodes for a quorum that may also be zero.
-fn resolve_optional(requested: Option<Quorum>, default: Quorum, n: u8) -> Result<u8, Invalid> {
+fn resolve_optional(requested: Option<Quorum>, default: Quorum, n: u8) -> Result<u8, InvalidRequest> {
     let requested = requested.filter(|quorum| *quorum != Quorum::Default);
     match requested.unwrap_or_else(|| reduce_to(default, n)) {
         Quorum::Count(0) => Ok(0),
@@ -107,12 +107,12 @@ fn resolve_optional(requested: Option<Quorum>, default: Quorum, n: u8) -> Result
     }
 }
 
-fn resolve_node_confirms(requested: Option<u8>, props: &EffectiveProps, n: u8) -> Result<u8, Invalid> {
+fn resolve_node_confirms(requested: Option<u8>, props: &EffectiveProps, n: u8) -> Result<u8, InvalidRequest> {
     requested.map_or(Ok(props.node_confirms.min(n)), |asked| check_at_most(asked, n))
 }
 
-fn check_at_most(asked: u8, n: u8) -> Result<u8, Invalid> {
-    if asked <= n { Ok(asked) } else { Err(Invalid::Quorum { asked, n }) }
+fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
+    if asked <= n { Ok(asked) } else { Err(InvalidRequest::Quorum { asked, n }) }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -330,8 +330,8 @@ mod tests {
         fn a_resolved_quorum_can_be_met(count: u8, n: u8) -> bool {
             match Quorum::Count(count).resolve(Quorum::One, n) {
                 Ok(needed) => (1..=n).contains(&needed) && needed == count,
-                Err(Invalid::Quorum { asked, n: within }) => asked == count && within == n && !(1..=n).contains(&count),
-                Err(Invalid::Replicas { .. } | Invalid::OneValue) => false,
+                Err(InvalidRequest::Quorum { asked, n: within }) => asked == count && within == n && !(1..=n).contains(&count),
+                Err(InvalidRequest::Replicas { .. } | InvalidRequest::OneValue) => false,
             }
         }
 
@@ -352,11 +352,11 @@ mod tests {
         Config::new(NodeId(1), ring).effective_props()
     }
 
-    fn read_needs(options: ReadOptions, props: &EffectiveProps) -> Result<(u8, u8), Invalid> {
+    fn read_needs(options: ReadOptions, props: &EffectiveProps) -> Result<(u8, u8), InvalidRequest> {
         Needs::of_read(&options, props).map(|needs| (needs.total, needs.homes))
     }
 
-    fn write_needs(options: &WriteOptions, props: &EffectiveProps) -> Result<(u8, u8), Invalid> {
+    fn write_needs(options: &WriteOptions, props: &EffectiveProps) -> Result<(u8, u8), InvalidRequest> {
         Needs::of_write(options, props).map(|needs| (needs.total, needs.homes))
     }
 
@@ -411,13 +411,13 @@ mod tests {
         let write = WriteOptions { n: Some(2), ..write };
         assert_eq!(read_needs(read, &props), Ok((2, 2)));
         assert_eq!(write_needs(&write, &props), Ok((2, 2)));
-        let refused = Err(Invalid::Quorum { asked: 3, n: 2 });
+        let refused = Err(InvalidRequest::Quorum { asked: 3, n: 2 });
         assert_eq!(read_needs(ReadOptions { r: all, ..read }, &props), refused);
         assert_eq!(read_needs(ReadOptions { pr: Some(all), ..read }, &props), refused);
         assert_eq!(write_needs(&WriteOptions { dw: Some(all), ..write.clone() }, &props), refused);
         assert_eq!(write_needs(&WriteOptions { node_confirms: Some(3), ..write.clone() }, &props), refused);
         for n in [0, 4] {
-            let refused = Err(Invalid::Replicas { asked: n, n: 3 });
+            let refused = Err(InvalidRequest::Replicas { asked: n, n: 3 });
             assert_eq!(read_needs(ReadOptions { n: Some(n), ..read }, &props), refused);
             assert_eq!(write_needs(&WriteOptions { n: Some(n), ..write.clone() }, &props), refused);
         }
@@ -432,11 +432,11 @@ mod tests {
         let check = |n, total, homes| Needs { n, total, homes, sloppy: true }.validate(&config);
         assert_eq!(check(3, 3, 3), Ok(()));
         assert_eq!(check(2, 1, 0), Ok(()));
-        assert_eq!(check(4, 1, 0), Err(Invalid::Replicas { asked: 4, n: 3 }));
-        assert_eq!(check(0, 0, 0), Err(Invalid::Replicas { asked: 0, n: 3 }));
-        assert_eq!(check(2, 3, 0), Err(Invalid::Quorum { asked: 3, n: 2 }));
-        assert_eq!(check(2, 0, 0), Err(Invalid::Quorum { asked: 0, n: 2 }));
-        assert_eq!(check(2, 1, 3), Err(Invalid::Quorum { asked: 3, n: 2 }));
+        assert_eq!(check(4, 1, 0), Err(InvalidRequest::Replicas { asked: 4, n: 3 }));
+        assert_eq!(check(0, 0, 0), Err(InvalidRequest::Replicas { asked: 0, n: 3 }));
+        assert_eq!(check(2, 3, 0), Err(InvalidRequest::Quorum { asked: 3, n: 2 }));
+        assert_eq!(check(2, 0, 0), Err(InvalidRequest::Quorum { asked: 0, n: 2 }));
+        assert_eq!(check(2, 1, 3), Err(InvalidRequest::Quorum { asked: 3, n: 2 }));
     }
 
     #[test]

@@ -43,11 +43,11 @@ pub struct Count {
     pub increments: u128,
     pub decrements: u128,
     /// The latest requests, oldest first. There are at most twice [`REQUESTS_MAX`].
-    pub recent: Vec<Recent>,
+    pub recent: Vec<RecentRequest>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Recent {
+pub struct RecentRequest {
     /// The xxh3-64 hash of the request id, as 16 little-endian bytes. This must never change.
     pub request: u64,
     /// The amount. It is 0 after the actor has subtracted the request, because another actor has also counted it.
@@ -96,7 +96,7 @@ impl Counter {
         let own = self.0.entry(actor).or_default();
         own.undo_duplicates(actor, &others);
         own.add(amount);
-        own.recent.push(Recent { request, amount });
+        own.recent.push(RecentRequest { request, amount });
         own.drop_oldest(REQUESTS_MAX, |request| is_open(&others, actor, request));
         own.counter = dot.counter;
         self.forget_requests_of_earlier_actors(actor);

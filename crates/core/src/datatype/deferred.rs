@@ -10,17 +10,17 @@ use crate::version::{Dot, VersionVector};
 /// element arrives with a missing dot, it is removed then. Once all missing dots have arrived, the remove is complete,
 /// and is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Deferred(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
+pub struct DeferredRemovals(pub BTreeMap<Vec<Dot>, BTreeSet<Removal>>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Removal {
     /// The fields that lead from the outermost map to the target. The path is empty for a set that is not in a map.
     pub path: Vec<Field>,
-    pub removed: Removed,
+    pub removed: RemovalTarget,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Removed {
+pub enum RemovalTarget {
     /// The last field of the path.
     Field,
     /// An element of the set at the end of the path.
@@ -44,7 +44,7 @@ pub(super) fn missing(dots: &[Dot], clock: &VersionVector, foreign: &[Dot]) -> V
     dots.iter().map(before_foreign).filter(is_missing).collect()
 }
 
-impl Deferred {
+impl DeferredRemovals {
     pub fn len(&self) -> usize {
         self.0.values().map(BTreeSet::len).sum()
     }
@@ -55,10 +55,10 @@ impl Deferred {
 
     pub(super) fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
         let removal = |removal: &Removal| match &removal.removed {
-            Removed::Element(element) => {
-                Removal { removed: Removed::Element(convert(element)), ..removal.clone() }
+            RemovalTarget::Element(element) => {
+                Removal { removed: RemovalTarget::Element(convert(element)), ..removal.clone() }
             }
-            Removed::Field | Removed::Flag => removal.clone(),
+            RemovalTarget::Field | RemovalTarget::Flag => removal.clone(),
         };
         let waiting = self.0.iter().map(|(dots, all)| (dots.clone(), all.iter().map(removal).collect()));
         Self(waiting.collect())

@@ -3,7 +3,7 @@ use alloc::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::counter::Counter;
-use super::deferred::Removed;
+use super::deferred::RemovalTarget;
 use super::dots::{DotSet, DotStore};
 use super::op::Refusal;
 use super::register::{Flag, Register};
@@ -108,13 +108,13 @@ impl Map {
     }
 
     /// Removes the target at the end of `path`, as far as it was written by dots in `seen`.
-    pub(super) fn remove_known(&mut self, path: &[Field], removed: &Removed, seen: &VersionVector) {
+    pub(super) fn remove_known(&mut self, path: &[Field], removed: &RemovalTarget, seen: &VersionVector) {
         let Some((field, rest)) = path.split_first() else { return };
         let Some(entry) = self.0.get_mut(field) else { return };
         match (rest, removed, &mut entry.value) {
-            ([], Removed::Field, _) => entry.remove_dots(seen),
-            ([], Removed::Element(element), FieldValue::Set(set)) => set.remove_known(element, seen),
-            ([], Removed::Flag, FieldValue::Flag(flag)) => flag.remove_dots(seen),
+            ([], RemovalTarget::Field, _) => entry.remove_dots(seen),
+            ([], RemovalTarget::Element(element), FieldValue::Set(set)) => set.remove_known(element, seen),
+            ([], RemovalTarget::Flag, FieldValue::Flag(flag)) => flag.remove_dots(seen),
             (rest, _, FieldValue::Map(map)) => map.remove_known(rest, removed, seen),
             _ => {}
         }

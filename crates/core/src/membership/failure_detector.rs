@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::swim::{Swim, SwimEffect, SwimIgnored, SwimTimer};
+use super::swim::{IgnoredSwimMessages, Swim, SwimEffect, SwimTimer};
 use crate::config::Config;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -45,7 +45,7 @@ impl FailureDetector {
         self.0.down().collect()
     }
 
-    pub fn ignored(&self) -> SwimIgnored {
+    pub fn ignored(&self) -> IgnoredSwimMessages {
         self.0.ignored()
     }
 

@@ -49,7 +49,7 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
 pub(crate) struct Gossip {
     startup: StartupCheck,
     timer: Option<Instant>,
-    /// True if the state has changed since it was last sent to a peer.
+    /// This is true if the state has changed since it was last sent to a peer.
     has_news: bool,
     saved: SavedState,
     saving: Option<SavedState>,
@@ -84,9 +84,9 @@ impl SavedState {
 pub(crate) struct WorkInProgress {
     /// The oldest version of the ring that a running request uses.
     pub oldest_ring: Option<RingVersion>,
-    /// True if another node coordinates puts for clients of this node.
+    /// This is true if another node coordinates puts for clients of this node.
     pub is_forwarding: bool,
-    /// True if this node has no data to hand over, no hints to deliver, and no storage operation in progress.
+    /// This is true if the node has no data to hand over, no hints to deliver, and no storage operation in progress.
     pub is_drained: bool,
 }
 

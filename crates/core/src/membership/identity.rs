@@ -21,7 +21,7 @@ mod laws;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cluster::Cluster;
-use super::metadata::{Metadata, Opaque};
+use super::metadata::{Metadata, MetadataValue};
 use super::register::Register;
 use crate::id::{ClusterId, NodeId, StoreId};
 use crate::ring::RingVersion;
@@ -88,11 +88,11 @@ pub(crate) fn are_equal_but_for_id(a: &Metadata, b: &Metadata) -> bool {
     a.iter().filter(is_not_id).eq(b.iter().filter(is_not_id))
 }
 
-fn new_entry(count: u64, by: NodeId, id: ClusterId) -> Register<Option<Opaque>> {
-    Register { count, by, value: Some(Opaque(id.0.to_be_bytes().into())) }
+fn new_entry(count: u64, by: NodeId, id: ClusterId) -> Register<Option<MetadataValue>> {
+    Register { count, by, value: Some(MetadataValue(id.0.to_be_bytes().into())) }
 }
 
-fn parse_entry(entry: &Register<Option<Opaque>>) -> Option<ClusterId> {
+fn parse_entry(entry: &Register<Option<MetadataValue>>) -> Option<ClusterId> {
     let bytes = entry.value.as_ref()?.0.as_slice().try_into().ok()?;
     Some(ClusterId(u64::from_be_bytes(bytes)))
 }

@@ -15,7 +15,7 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(crate) struct Liveness {
     peers: BTreeMap<NodeId, Peer>,
-    /// True if the timer for the next pings is armed.
+    /// This is true if the timer for the next pings is armed.
     pub is_probing: bool,
 }
 

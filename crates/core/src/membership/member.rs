@@ -20,7 +20,7 @@ pub struct Member {
     pub progress: Progress,
     /// The latest boot of each store that the member has run on.
     pub boots: BTreeMap<StoreId, LastBoot>,
-    /// True if the member has lost its disk and still lacks data. The member itself writes this.
+    /// This is true if the member has lost its disk and still lacks data. The member itself writes this register.
     pub lost: Register<bool>,
 }
 

@@ -25,16 +25,16 @@ pub const METADATA_BYTES_MAX: usize = 256 << 10;
 
 /// The value of an entry. It may be a secret, so `Debug` prints only its length.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Opaque(pub Vec<u8>);
+pub struct MetadataValue(pub Vec<u8>);
 
-impl fmt::Debug for Opaque {
+impl fmt::Debug for MetadataValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Opaque({} bytes)", self.0.len())
     }
 }
 
 /// All entries by name. The value of a removed entry is `None`.
-pub type Metadata = BTreeMap<Vec<u8>, Register<Option<Opaque>>>;
+pub type Metadata = BTreeMap<Vec<u8>, Register<Option<MetadataValue>>>;
 
 /// The reason why entries were not changed. All entries are as before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -54,7 +54,7 @@ impl Cluster {
     pub fn set_metadata(
         &mut self,
         by: NodeId,
-        changes: Vec<(Vec<u8>, Option<Opaque>)>,
+        changes: Vec<(Vec<u8>, Option<MetadataValue>)>,
     ) -> Result<(), MetadataError> {
         let mut after = self.metadata.clone();
         for (name, value) in changes {
@@ -84,7 +84,7 @@ impl Cluster {
 
 fn total_bytes(entries: &Metadata) -> usize {
     let value_bytes =
-        |entry: &Register<Option<Opaque>>| entry.value.as_ref().map_or(0, |value| value.0.len());
+        |entry: &Register<Option<MetadataValue>>| entry.value.as_ref().map_or(0, |value| value.0.len());
     entries.iter().map(|(name, entry)| name.len() + value_bytes(entry)).sum()
 }
 

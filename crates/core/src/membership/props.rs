@@ -68,15 +68,16 @@ pub struct Props {
     pub dw: Option<Quorum>,
     /// The number of distinct nodes that must answer, for requests that do not specify it.
     pub node_confirms: Option<u8>,
-    /// True if "not found" counts towards R, for gets that do not specify this.
+    /// This is true if "not found" counts towards R, for gets that do not specify the option.
     pub notfound_ok: Option<bool>,
-    /// True if a get returns "not found" as soon as a majority of the homes has no value.
+    /// This is true if a get returns "not found" as soon as a majority of the homes has no value.
     pub basic_quorum: Option<bool>,
-    /// True if gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients write at the
-    /// same time, one of the two versions is never returned, and the next write deletes it ([`Policy::OneValue`]).
+    /// This is true if gets return all concurrent versions. `false` **loses acknowledged writes**: if two clients write
+    /// at the same time, one of the two versions is never returned, and the next write deletes it
+    /// ([`Policy::OneValue`]).
     pub allow_mult: Option<bool>,
-    /// True if the version with the latest clock time wins, whatever `allow_mult` is. `true` **loses acknowledged
-    /// writes**. It can even lose a later write, if that goes through a node whose clock is behind
+    /// This is true if the version with the latest clock time wins, whatever `allow_mult` is. `true` **loses
+    /// acknowledged writes**. It can even lose a later write, if that goes through a node whose clock is behind
     /// ([`Policy::LastWriteWins`]).
     pub last_write_wins: Option<bool>,
     /// The data type of all values in a bucket type. It cannot change after the type was created. For a bucket of the
@@ -85,8 +86,8 @@ pub struct Props {
     /// The precision of a bucket type with [`Datatype::Hll`]. A value has two to the power of this many registers. The
     /// precision can be reduced, but never increased.
     pub hll_precision: Option<u8>,
-    /// True if each key of a bucket type is written only once. Any one of several concurrent versions is then as good
-    /// as the others ([`Policy::OneValue`]). This cannot change after the type was created.
+    /// This is true if each key of a bucket type is written only once. Any one of several concurrent versions is then
+    /// as good as the others ([`Policy::OneValue`]). It cannot change after the type was created.
     pub write_once: Option<bool>,
     /// Properties that Cartwheel stores but does not interpret.
     pub others: UnknownProps,

@@ -94,8 +94,8 @@ pub struct BootId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BootConflict {
     pub by: BootId,
-    /// True if that boot certainly still runs: it has sent messages for longer than the network delays the messages of
-    /// a boot that has ended.
+    /// This is true if that boot certainly still runs: it has sent messages for longer than the network delays the
+    /// messages of a boot that has ended.
     pub is_proven: bool,
 }
 

@@ -115,7 +115,7 @@ pub(crate) enum SwimTimer {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SwimIgnored {
+pub struct IgnoredSwimMessages {
     /// Messages that could not be decoded, or have another version.
     pub malformed: u64,
     /// Messages from, for or about nodes that are not members.
@@ -133,7 +133,7 @@ pub(crate) struct Swim {
     /// The last down member to which this node has announced itself. The down members take turns.
     last_announced_to: NodeId,
     is_announcing: bool,
-    ignored: SwimIgnored,
+    ignored: IgnoredSwimMessages,
 }
 
 impl Swim {
@@ -149,7 +149,7 @@ impl Swim {
             down: BTreeSet::new(),
             last_announced_to: me,
             is_announcing: false,
-            ignored: SwimIgnored::default(),
+            ignored: IgnoredSwimMessages::default(),
         }
     }
 
@@ -228,7 +228,7 @@ impl Swim {
             .map(|member| member.id().node)
     }
 
-    pub fn ignored(&self) -> SwimIgnored {
+    pub fn ignored(&self) -> IgnoredSwimMessages {
         self.ignored
     }
 

@@ -55,7 +55,7 @@ impl Datatype {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BucketType {
-    /// True if clients can use the type. This never becomes false again.
+    /// This is true if clients can use the type. It never becomes false again.
     pub is_active: bool,
     pub props: Register<Props>,
 }

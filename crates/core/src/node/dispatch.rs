@@ -6,7 +6,8 @@ use alloc::sync::Arc;
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::boundary::{
-    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, Condition, Invalid, ReadOptions,
+    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, Condition, InvalidRequest,
+    ReadOptions,
 };
 use crate::coordinator::quorum::{GetNeeds, Needs};
 use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, answer_caller};
@@ -141,9 +142,11 @@ impl Machines {
 
     /// Refuses a change of a data type in a bucket that drops siblings. A data type merges all siblings, so such a
     /// bucket would lose changes.
-    fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), Invalid> {
+    fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
         match put.write.value {
-            WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => Err(Invalid::OneValue),
+            WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => {
+                Err(InvalidRequest::OneValue)
+            }
             _ => Ok(()),
         }
     }

@@ -3,7 +3,7 @@
 use cartwheel_core::membership::{Bucket, Props};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{
-    AdminOp, ClientError, Event, Invalid, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
+    AdminOp, ClientError, Event, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,
 };
 
 use crate::lab::{TestCluster, key};
@@ -99,7 +99,7 @@ fn a_bucket_may_have_fewer_homes_and_the_others_get_their_copies_later() {
     assert_eq!(by, [1], "a majority of one");
     assert_eq!((cluster.disk(2).0, cluster.disk(3).0), (vec![], vec![]));
     let two = cluster.get(4, Quorum::Count(2));
-    let beyond = ClientError::Invalid(Invalid::Quorum { asked: 2, n: 1 });
+    let beyond = ClientError::Invalid(InvalidRequest::Quorum { asked: 2, n: 1 });
     assert_eq!(cluster.reply(two), Some(&Err(beyond)));
     cluster.advance(6 * LONG);
     assert_eq!((cluster.disk(2).0, cluster.disk(3).0), (vec!["milk".into()], vec!["milk".into()]));

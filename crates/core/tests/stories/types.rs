@@ -2,7 +2,7 @@
 
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::id::CallId;
-use cartwheel_core::membership::{Datatype, Opaque, Props};
+use cartwheel_core::membership::{Datatype, MetadataValue, Props};
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientError, ClientOp, Event, Key, Quorum, ReadOptions, WriteOptions};
 
@@ -171,16 +171,17 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
 #[test]
 fn a_driver_is_told_when_the_metadata_has_changed() {
     let mut cluster = TestCluster::new(5);
-    let keep = |value: Option<Opaque>| AdminOp::SetMetadata { changes: vec![(b"user".to_vec(), value)] };
+    let keep =
+        |value: Option<MetadataValue>| AdminOp::SetMetadata { changes: vec![(b"user".to_vec(), value)] };
     let metadata_changes =
         |cluster: &TestCluster| cluster.count_events(|event| *event == Event::MetadataChanged);
-    cluster.administer(2, keep(Some(Opaque(b"alice".to_vec()))));
+    cluster.administer(2, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);
     assert_eq!(metadata_changes(&cluster), 5, "once at each node");
     for node in 1..=5 {
         assert_eq!(cluster.status(node).cluster().metadata_of(b"user"), Some(&b"alice"[..]));
     }
-    cluster.administer(3, keep(Some(Opaque(b"alice".to_vec()))));
+    cluster.administer(3, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);
     assert_eq!(metadata_changes(&cluster), 5, "nothing new was said");
     cluster.administer(3, keep(None));
@@ -204,7 +205,7 @@ fn requests_during_a_start_are_refused_if_the_users_have_changed() {
     };
     let early = get_during_start_on_new_disk(&mut cluster);
     assert!(cluster.reply(early).unwrap().is_ok(), "there are no users");
-    let changes = vec![(b"user".to_vec(), Some(Opaque(b"alice".to_vec())))];
+    let changes = vec![(b"user".to_vec(), Some(MetadataValue(b"alice".to_vec())))];
     cluster.administer(2, AdminOp::SetMetadata { changes });
     cluster.advance(LONG);
     let early = get_during_start_on_new_disk(&mut cluster);

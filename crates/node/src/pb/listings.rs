@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Query};
 use cartwheel_riak::pb::message::{
-    Coded, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq, RpbListBucketsResp,
+    CodedMessage, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq, RpbListBucketsResp,
     RpbListKeysReq, RpbListKeysResp,
 };
 use cartwheel_riak::pb::{Index, Refusal, list_buckets, list_keys, listing_refusal};
@@ -48,7 +48,7 @@ pub(super) async fn buckets(
 }
 
 /// Sends keys or buckets as they are found. `message` creates a message from some names. The last one is marked.
-async fn send_names<M: Coded>(
+async fn send_names<M: CodedMessage>(
     mut parts: ListingParts,
     query: &Query,
     out: &mut ResponseWriter<'_>,

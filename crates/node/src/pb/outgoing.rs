@@ -7,7 +7,7 @@ use std::task::Poll;
 
 use bytes::BytesMut;
 use cartwheel_riak::pb::frame;
-use cartwheel_riak::pb::message::Coded;
+use cartwheel_riak::pb::message::CodedMessage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::write_timeout::WriteTimeoutStream;
@@ -28,7 +28,7 @@ impl<'a> ResponseWriter<'a> {
     }
 
     /// Sends a message. A streamed response consists of several messages, the last of which is marked.
-    pub async fn send<M: Coded>(&mut self, message: &M) -> io::Result<()> {
+    pub async fn send<M: CodedMessage>(&mut self, message: &M) -> io::Result<()> {
         frame::put(&mut self.buffer, message);
         if self.buffer.len() >= BATCH_BYTES { self.write().await } else { Ok(()) }
     }

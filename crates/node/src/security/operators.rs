@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_core::membership::{Metadata, Opaque};
+use cartwheel_core::membership::{Metadata, MetadataValue};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
@@ -116,7 +116,7 @@ pub struct GrantReport {
 }
 
 /// The changed entries of the cluster's metadata, with their new values. `None` deletes an entry.
-pub(crate) type Changes = Vec<(Vec<u8>, Option<Opaque>)>;
+pub(crate) type Changes = Vec<(Vec<u8>, Option<MetadataValue>)>;
 
 /// Returns the metadata changes for an operator's command. An error explains why the command is not possible, with
 /// Riak's message if Riak has one.
@@ -154,7 +154,7 @@ impl Draft {
     fn set(&mut self, entry: &Entry, what: &impl Serialize) {
         // Serialization could only fail for maps whose keys are not text, and there are none.
         let value = serde_json::to_vec(what).unwrap_or_default();
-        self.changes.push((entry.name(), Some(Opaque(value))));
+        self.changes.push((entry.name(), Some(MetadataValue(value))));
     }
 
     fn value_of(&self, role: &Entry) -> RoleValue {

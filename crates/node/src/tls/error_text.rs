@@ -52,16 +52,18 @@ fn describe_tls_error(error: &Error) -> String {
 
 /// Describes why peers refuse the certificate of the node `name`.
 pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
-    use CertificateError as Why;
+    use CertificateError as Reason;
     match error {
-        Error::InvalidCertificate(Why::UnknownIssuer | Why::BadSignature) => {
+        Error::InvalidCertificate(Reason::UnknownIssuer | Reason::BadSignature) => {
             "no authority in the file `ca` has signed it".to_owned()
         }
-        Error::InvalidCertificate(Why::Expired | Why::ExpiredContext { .. }) => "it has expired".to_owned(),
-        Error::InvalidCertificate(Why::NotValidYet | Why::NotValidYetContext { .. }) => {
+        Error::InvalidCertificate(Reason::Expired | Reason::ExpiredContext { .. }) => {
+            "it has expired".to_owned()
+        }
+        Error::InvalidCertificate(Reason::NotValidYet | Reason::NotValidYetContext { .. }) => {
             "it is not valid yet".to_owned()
         }
-        Error::InvalidCertificate(Why::NotValidForName | Why::NotValidForNameContext { .. }) => {
+        Error::InvalidCertificate(Reason::NotValidForName | Reason::NotValidForNameContext { .. }) => {
             format!("{name:?}, the name of this node, is not among its DNS names")
         }
         other => other.to_string(),

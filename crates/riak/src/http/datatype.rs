@@ -163,7 +163,7 @@ impl DataType {
     ) -> Response {
         match (result, self.api) {
             (Ok(answer), _) => self.render_done(data_type, key, answer),
-            (Err(ClientError::Invalid(cartwheel_core::Invalid::OneValue)), _) => {
+            (Err(ClientError::Invalid(cartwheel_core::InvalidRequest::OneValue)), _) => {
                 response::text(StatusCode::FORBIDDEN, "Bucket must be allow_mult=true\n")
             }
             (Err(error), Api::Counter) => response::failed(error),

@@ -1,7 +1,7 @@
 //! Responses without an object.
 
 use bytes::Bytes;
-use cartwheel_core::{Answer, ClientError, Invalid, Key, QuorumKind, UnmetCondition};
+use cartwheel_core::{Answer, ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition};
 use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, VARY, WWW_AUTHENTICATE};
 use http::{HeaderValue, StatusCode};
 
@@ -136,7 +136,7 @@ pub(super) fn failed(error: &ClientError) -> Response {
             let why = crate::datatype::refused(refusal);
             return text(StatusCode::INTERNAL_SERVER_ERROR, format!("Error:\n{why}\n"));
         }
-        ClientError::Invalid(Invalid::Quorum { asked, n }) if asked > n => {
+        ClientError::Invalid(InvalidRequest::Quorum { asked, n }) if asked > n => {
             (StatusCode::BAD_REQUEST, Refusal::QuorumBeyondN { n: *n }.to_string())
         }
         ClientError::Invalid(_) => (StatusCode::BAD_REQUEST, own_text()),

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::message::Coded;
+use super::message::CodedMessage;
 
 pub const LENGTH_BYTES: usize = 4;
 
@@ -25,7 +25,7 @@ pub enum FrameError {
     },
 }
 
-pub fn put<M: Coded>(out: &mut BytesMut, message: &M) {
+pub fn put<M: CodedMessage>(out: &mut BytesMut, message: &M) {
     let length = message.encoded_len();
     out.reserve(LENGTH_BYTES + 1 + length);
     put_head(out, M::CODE, length);

@@ -48,13 +48,13 @@ pub use session::{
     RpbAuthReq, RpbErrorResp, RpbGetClientIdResp, RpbGetServerInfoResp, RpbMapRedReq, RpbSetClientIdReq,
 };
 
-pub trait Coded: Message {
+pub trait CodedMessage: Message {
     const CODE: u8;
 }
 
 macro_rules! coded {
     ($($message:ty = $code:expr),+ $(,)?) => {
-        $(impl Coded for $message {
+        $(impl CodedMessage for $message {
             const CODE: u8 = $code;
         })+
     };

@@ -1,7 +1,7 @@
 //! The errors in requests, with the texts that clients get. The texts are Riak's, because clients compare them.
 
 use bytes::Bytes;
-use cartwheel_core::{ClientError, Invalid, QuorumKind, UnmetCondition};
+use cartwheel_core::{ClientError, InvalidRequest, QuorumKind, UnmetCondition};
 
 use super::erlang::binary;
 use super::frame::FrameError;
@@ -113,7 +113,7 @@ fn precommit(entry: &IndexEntryError) -> String {
 
 fn failed(error: &ClientError) -> String {
     match error {
-        ClientError::Invalid(Invalid::Quorum { asked, n }) if asked > n => {
+        ClientError::Invalid(InvalidRequest::Quorum { asked, n }) if asked > n => {
             Refusal::QuorumBeyondN { n: *n }.to_string()
         }
         ClientError::Timeout { .. } => "timeout".to_owned(),
@@ -133,7 +133,7 @@ fn failed(error: &ClientError) -> String {
         ClientError::Overloaded { .. } => "overload".to_owned(),
         ClientError::NoType => "no_type".to_owned(),
         ClientError::Refused(refusal) => crate::datatype::refused(refusal),
-        ClientError::Invalid(Invalid::OneValue) => Refusal::CountersNeedSiblings.to_string(),
+        ClientError::Invalid(InvalidRequest::OneValue) => Refusal::CountersNeedSiblings.to_string(),
         ClientError::Invalid(_)
         | ClientError::NotAMember
         | ClientError::StorageFailed
@@ -162,7 +162,10 @@ mod tests {
                 "{pw_val_unsatisfied,2,1}",
             ]
         );
-        assert_eq!(text(ClientError::Invalid(Invalid::Quorum { asked: 5, n: 3 })), "{n_val_violation,3}");
+        assert_eq!(
+            text(ClientError::Invalid(InvalidRequest::Quorum { asked: 5, n: 3 })),
+            "{n_val_violation,3}"
+        );
         assert_eq!(text(ClientError::Timeout { needed: 2, got: 1 }), "timeout");
     }
 

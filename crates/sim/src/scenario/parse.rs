@@ -5,7 +5,7 @@ use std::path::Path;
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::{Invalid, Quorum, id::NodeId};
+use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 use cartwheel_toml::{Mistake, find_line};
 
 use super::{Fault, Latency, Promise, Scenario, Span};
@@ -106,7 +106,7 @@ impl Scenario {
             return wrong("n", format!("{}; allowed: 1 to {} (cluster.nodes)", cluster.n, cluster.nodes));
         }
         for (key, quorum) in [("r", cluster.r), ("w", cluster.w)] {
-            if let Err(Invalid::Quorum { asked, n }) = quorum.0.resolve(Quorum::Majority, cluster.n) {
+            if let Err(InvalidRequest::Quorum { asked, n }) = quorum.0.resolve(Quorum::Majority, cluster.n) {
                 return wrong(key, format!("{asked}; allowed: 1 to {n} (cluster.n), one, quorum, all"));
             }
         }

@@ -7,7 +7,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, Healing, Input, Key, Node, Outbox};
+use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, RepairMechanisms};
 
 use super::device::Device;
 use super::listings::indexer;
@@ -236,7 +236,7 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
         background_window: cluster.background_window.duration(),
         background_rate_min: cluster.background_rate_min,
         background_rate_max: cluster.background_rate_max,
-        healing: Healing {
+        healing: RepairMechanisms {
             anti_entropy: cluster.anti_entropy,
             read_repair: cluster.read_repair,
             hints: cluster.hints,

@@ -10,7 +10,7 @@ use super::recorder::Recorder;
 use super::{Event, Process, Simulator, clock};
 use crate::scenario::{Scenario, Span};
 use crate::views::replay::{
-    HintsFor, KeyCopies, KeyPlace, NodeState, Question, RecordState, ReplayError, Situation, UnderWay,
+    HomeHints, KeyCopies, KeyPlace, NodeState, PendingMessage, Question, RecordState, ReplayError, Situation,
     VersionState, View,
 };
 use crate::views::report::Report;
@@ -183,7 +183,7 @@ impl Simulator<'_> {
         let is_up = process.node.is_some();
         let stopped = recording.downs.iter().rev().find(|down| down.node == node && down.until_ns.is_none());
         let since_ns = if is_up { process.started_ns } else { stopped.map_or(0, |down| down.from_ns) };
-        let hint = |(home, total): (NodeId, cartwheel_core::replica::HintTotal)| HintsFor {
+        let hint = |(home, total): (NodeId, cartwheel_core::replica::HintTotal)| HomeHints {
             home: home.to_string(),
             keys: total.keys,
             bytes: total.bytes,
@@ -263,7 +263,7 @@ fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
 }
 
 /// Returns the messages that have not arrived yet: about `key`, or any key, and from or to `node`, if it is given.
-fn messages_under_way(recording: &Recording, key: Option<&Key>, node: Option<u32>) -> Vec<UnderWay> {
+fn messages_under_way(recording: &Recording, key: Option<&Key>, node: Option<u32>) -> Vec<PendingMessage> {
     let node = node.map(crate::views::trace::Lane::Node);
     let is_selected = |message: &&MessageTrace| {
         let MessageTrace { from, to, keys, .. } = message;
@@ -272,7 +272,7 @@ fn messages_under_way(recording: &Recording, key: Option<&Key>, node: Option<u32
     };
     let under_way = |message: &MessageTrace| {
         let MessageOutcome::UnderWay(due_ns) = message.outcome else { return None };
-        Some(UnderWay {
+        Some(PendingMessage {
             from: message.from.to_string(),
             to: message.to.to_string(),
             kind: message.kind.to_owned(),

@@ -7,6 +7,8 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Member;
 use serde::{Deserialize, Serialize};
 
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+pub use crate::former_names::{HintsFor, UnderWay};
 use crate::scenario::Span;
 
 /// Selects the part of the state to show.
@@ -73,7 +75,7 @@ pub struct Situation {
     pub keys: Vec<KeyCopies>,
     pub nodes: Vec<NodeState>,
     /// The messages about the selected key, or about any key, that have not arrived yet, in the order of sending.
-    pub under_way: Vec<UnderWay>,
+    pub under_way: Vec<PendingMessage>,
     /// The verdict, if the run is over.
     pub verdict: Option<String>,
     /// Explanations of what went wrong.
@@ -110,7 +112,7 @@ pub struct NodeState {
     /// The record of the selected key on the disk of the node. `None`: no key was selected.
     pub record: Option<RecordState>,
     /// The hints of the node for all homes and keys.
-    pub hints: Vec<HintsFor>,
+    pub hints: Vec<HomeHints>,
     /// The node's view of the cluster. `None`: the node is down.
     pub view: Option<View>,
 }
@@ -148,7 +150,7 @@ pub struct VersionState {
 
 /// The hints of a node for one home.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HintsFor {
+pub struct HomeHints {
     pub home: String,
     pub keys: u64,
     pub bytes: u64,
@@ -204,7 +206,7 @@ pub struct MemberView {
 
 /// A message that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UnderWay {
+pub struct PendingMessage {
     pub from: String,
     pub to: String,
     pub kind: String,

@@ -24,9 +24,9 @@ const POWER_CUTS_PER_DIRECTORY: usize = 6;
 const KILLS_PER_RECORDING: usize = 2;
 
 /// A generator of random numbers: `SplitMix64`.
-struct Random(u64);
+struct RandomSource(u64);
 
-impl Random {
+impl RandomSource {
     fn below(&mut self, limit: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -86,7 +86,7 @@ fn synced_updates_survive_a_power_cut_after_errors_of_the_disk() {
 fn try_images(
     tickets: u64,
     images_per_recording: usize,
-    draw_faults: impl Fn(&mut Random) -> Option<String>,
+    draw_faults: impl Fn(&mut RandomSource) -> Option<String>,
 ) {
     if !has_strace() {
         return;
@@ -94,7 +94,7 @@ fn try_images(
     let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |it| it.parse().expect("a number"));
     let mut last: Option<Image> = None;
     for round in 0..images.div_ceil(images_per_recording) {
-        let mut random = Random(round as u64 ^ 1 << 32);
+        let mut random = RandomSource(round as u64 ^ 1 << 32);
         let (dir, promises, last_ticket) = match last.take().filter(|_| round % POWER_CUTS_PER_DIRECTORY != 0)
         {
             Some(image) => (write_image(&image), image.promises, tickets / 5),
@@ -112,7 +112,7 @@ fn try_images(
             }
         }
         for seed in round * images_per_recording..(round + 1) * images_per_recording {
-            let mut random = Random(seed as u64);
+            let mut random = RandomSource(seed as u64);
             let image = recording.image(|limit| random.below(limit));
             let dir = write_image(&image);
             #[expect(clippy::print_stdout, reason = "a test that fails shows which image it was")]
@@ -141,7 +141,7 @@ fn a_list_of_tables_is_durable_before_older_ones_are_deleted() {
         if recording.run_again(dir.path(), 1_000, Some(&faults)) {
             recording.run_again(dir.path(), 20, None);
         }
-        let mut random = Random(number);
+        let mut random = RandomSource(number);
         for _ in 0..20 {
             let image = recording.image(|limit| random.below(limit));
             image.promises.check(open(write_image(&image).path()));

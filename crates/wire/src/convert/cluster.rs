@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::{
-    Change, Cluster, Contact, Departure, LastBoot, METADATA_NAME_BYTES_MAX, Member, MemberStatus, Opaque,
-    Progress, Register, Share,
+    Change, Cluster, Contact, Departure, LastBoot, METADATA_NAME_BYTES_MAX, Member, MemberStatus,
+    MetadataValue, Progress, Register, Share,
 };
 use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVersion};
 
@@ -224,15 +224,15 @@ convert! {
     }
 }
 
-pub(super) fn encode_entry((name, entry): (&Vec<u8>, &Register<Option<Opaque>>)) -> schema::Entry {
+pub(super) fn encode_entry((name, entry): (&Vec<u8>, &Register<Option<MetadataValue>>)) -> schema::Entry {
     let value = entry.value.as_ref().map(|value| value.0.to_wire());
     schema::Entry { name: name.to_wire(), count: entry.count, by: entry.by.0, value }
 }
 
 fn decode_entry(
     schema::Entry { name, count, by, value }: schema::Entry,
-) -> Result<(Vec<u8>, Register<Option<Opaque>>), DecodeError> {
+) -> Result<(Vec<u8>, Register<Option<MetadataValue>>), DecodeError> {
     check_limit("bytes of an entry's name", name.len(), METADATA_NAME_BYTES_MAX)?;
-    let value = value.map(|value| Opaque(value.into()));
+    let value = value.map(|value| MetadataValue(value.into()));
     Ok((name.into(), Register { count, by: NodeId(by), value }))
 }

@@ -5,8 +5,8 @@ mod op;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::datatype::{
-    Count, Counter, DEPTH_MAX, DataType, Deferred, DotSet, Entry, Field, FieldKind, FieldValue, Flag, Hll,
-    Map, PRECISION_MAX, PRECISION_MIN, Recent, Register, Removal, Removed, Set, State,
+    Count, Counter, DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag,
+    Hll, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set, State,
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
@@ -132,7 +132,7 @@ impl ClockPositions<'_> {
                 counter: dot.counter,
                 increments: from_halves(count.increments_high, count.increments_low),
                 decrements: from_halves(count.decrements_high, count.decrements_low),
-                recent: recent.map(|(request, amount)| Recent { request, amount }).collect(),
+                recent: recent.map(|(request, amount)| RecentRequest { request, amount }).collect(),
             };
             Ok((dot.actor, count))
         };
@@ -248,8 +248,8 @@ impl TryFrom<schema::Hll> for Hll {
     }
 }
 
-impl From<&Deferred> for schema::DeferredRemovals {
-    fn from(Deferred(waiting): &Deferred) -> Self {
+impl From<&DeferredRemovals> for schema::DeferredRemovals {
+    fn from(DeferredRemovals(waiting): &DeferredRemovals) -> Self {
         let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| schema::RemovalGroup {
             seen: Some(Vector { dots: Some(FlatMessage(seen.iter().map(Into::into).collect())), latest: 0 }),
             removals: Some(removals.iter().map(Into::into).collect()),
@@ -258,7 +258,7 @@ impl From<&Deferred> for schema::DeferredRemovals {
     }
 }
 
-impl TryFrom<schema::DeferredRemovals> for Deferred {
+impl TryFrom<schema::DeferredRemovals> for DeferredRemovals {
     type Error = DecodeError;
     fn try_from(deferred: schema::DeferredRemovals) -> Result<Self, DecodeError> {
         let group = |waiting: schema::RemovalGroup| {
@@ -279,10 +279,10 @@ convert! {
 }
 
 convert! {
-    required_choice Removed = schema::RemovalTarget {
-        [] {Removed::Field} = {schema::RemovalTarget::Field(NoData {})}
-        [element] {Removed::Element(element)} = {schema::RemovalTarget::Element(element)}
-        [] {Removed::Flag} = {schema::RemovalTarget::Flag(NoData {})}
+    required_choice RemovalTarget = schema::RemovalTarget {
+        [] {RemovalTarget::Field} = {schema::RemovalTarget::Field(NoData {})}
+        [element] {RemovalTarget::Element(element)} = {schema::RemovalTarget::Element(element)}
+        [] {RemovalTarget::Flag} = {schema::RemovalTarget::Flag(NoData {})}
     }
 }
 

@@ -3,13 +3,13 @@
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientError, Invalid, Needs, QuorumKind, UnmetCondition};
+use cartwheel_core::{Answer, ClientError, InvalidRequest, Needs, QuorumKind, UnmetCondition};
 
 use super::{Wire, nodes, unknown};
 use crate::schema::NoData;
 use crate::schema::message::{
     self as schema, ClientError as Error, ClientErrorKind as Kind, Forward, ForwardBody, PutValue, Reply,
-    ReplyResult, Request, SiblingsTooLarge, Tally, UnmetQuorum,
+    ReplyResult, Request, SiblingsOverflow, Tally, UnmetQuorum,
 };
 
 convert! {
@@ -75,15 +75,15 @@ convert! {
         // Older releases do not know this error. They get an error that has the same effect: they do not try another
         // coordinator, and tell the client that no replica has stored the write.
         [key: "siblings_too_large.key", bytes, limit] {ClientError::SiblingsTooLarge { key, bytes, limit }}
-            = {Error { kind, siblings_too_large: Some(SiblingsTooLarge { key, bytes, limit }) }}
+            = {Error { kind, siblings_too_large: Some(SiblingsOverflow { key, bytes, limit }) }}
             encode {
                 let unmet = UnmetQuorum { needed: 1, got: 0, quorum: QuorumKind::W.to_wire() };
                 let kind = Some(Kind::QuorumUnmet(unmet));
             }
             decode { _ = kind; }
-        [asked, n] {ClientError::Invalid(Invalid::Quorum { asked, n })}
+        [asked, n] {ClientError::Invalid(InvalidRequest::Quorum { asked, n })}
             = {Error { kind: Some(Kind::InvalidQuorum(schema::InvalidCount { asked, n })), siblings_too_large: None }}
-        [asked, n] {ClientError::Invalid(Invalid::Replicas { asked, n })}
+        [asked, n] {ClientError::Invalid(InvalidRequest::Replicas { asked, n })}
             = {Error { kind: Some(Kind::InvalidReplicas(schema::InvalidCount { asked, n })), siblings_too_large: None }}
         [limit] {ClientError::Overloaded { limit }}
             = {Error { kind: Some(Kind::Overloaded(limit)), siblings_too_large: None }}
@@ -99,7 +99,7 @@ convert! {
             = {Error { kind: Some(Kind::NotAMember(NoData {})), siblings_too_large: None }}
         [] {ClientError::NoType}
             = {Error { kind: Some(Kind::NoType(NoData {})), siblings_too_large: None }}
-        [] {ClientError::Invalid(Invalid::OneValue)}
+        [] {ClientError::Invalid(InvalidRequest::OneValue)}
             = {Error { kind: Some(Kind::OneValue(NoData {})), siblings_too_large: None }}
         [refusal] {ClientError::Refused(refusal)}
             = {Error { kind: Some(Kind::Refused(refusal)), siblings_too_large: None }}

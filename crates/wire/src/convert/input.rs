@@ -4,7 +4,7 @@ mod storage;
 
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Bucket, Opaque, Plan, Props, Register};
+use cartwheel_core::membership::{Bucket, MetadataValue, Plan, Props, Register};
 use cartwheel_core::ring::{Phase, Ring, RingEpoch};
 use cartwheel_core::{
     AdminOp, AdminRequest, ClientOp, ClientRequest, Condition, Input, ReadOptions, WriteOptions,
@@ -125,14 +125,14 @@ convert! {
             decode { let (name, props) = decode_type(written)?; }
         [] {AdminOp::SetMetadata { changes }} = {schema::AdminOp::SetMetadata(schema::Entries { changes })}
             encode {
-                let entry = |(name, value): &(Vec<u8>, Option<Opaque>)| {
+                let entry = |(name, value): &(Vec<u8>, Option<MetadataValue>)| {
                     encode_entry((name, &to_register(value.clone())))
                 };
                 let changes = changes.iter().map(entry).collect();
             }
             decode {
                 // A name may be too long: the core checks it.
-                let change = |entry: Entry| (entry.name.into(), entry.value.map(|value| Opaque(value.into())));
+                let change = |entry: Entry| (entry.name.into(), entry.value.map(|value| MetadataValue(value.into())));
                 let changes = changes.into_iter().map(change).collect();
             }
     }

@@ -4,7 +4,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Contact, Share};
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, Healing};
+use cartwheel_core::{Boot, Config, RepairMechanisms};
 
 use super::Wire;
 use crate::error::DecodeError;
@@ -58,7 +58,7 @@ const NO_ANTI_ENTROPY: u32 = 1;
 const NO_READ_REPAIR: u32 = 2;
 const NO_HINTS: u32 = 4;
 
-impl Wire<u32> for Healing {
+impl Wire<u32> for RepairMechanisms {
     fn to_wire(&self) -> u32 {
         let Self { anti_entropy, read_repair, hints } = *self;
         let bits = [(anti_entropy, NO_ANTI_ENTROPY), (read_repair, NO_READ_REPAIR), (hints, NO_HINTS)];

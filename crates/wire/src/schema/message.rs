@@ -124,10 +124,10 @@ schema! {
             Refused(Refusal) = 11,
         },
         /// The details of an error that `kind` cannot express. Older releases ignore this field and use `kind`.
-        siblings_too_large: Option<SiblingsTooLarge> = 12,
+        siblings_too_large: Option<SiblingsOverflow> = 12,
     }
 
-    message SiblingsTooLarge { key: Option<Key> = 1, bytes: uint64 = 2, limit: uint64 = 3 }
+    message SiblingsOverflow { key: Option<Key> = 1, bytes: uint64 = 2, limit: uint64 = 3 }
 
     message UnmetQuorum {
         needed: uint32 = 1,

@@ -17,7 +17,7 @@ use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::membership::{
     Bucket, BucketType, Change, Cluster, ClusterDigest, Contact, Datatype, Departure, LastBoot, Member,
-    MemberStatus, Opaque, Plan, Progress, Props, Register, Share,
+    MemberStatus, MetadataValue, Plan, Progress, Props, Register, Share,
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
@@ -29,8 +29,9 @@ use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion, StorageErr
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Digest, Dot, Policy, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, Condition, Config, Healing,
-    Input, Invalid, Key, Needs, Quorum, QuorumKind, ReadOptions, UnmetCondition, WriteOptions,
+    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, Condition, Config, Input,
+    InvalidRequest, Key, Needs, Quorum, QuorumKind, ReadOptions, RepairMechanisms, UnmetCondition,
+    WriteOptions,
 };
 use quickcheck::{Arbitrary, Gen};
 
@@ -177,8 +178,8 @@ fn client_error(g: &mut Gen) -> ClientError {
         10 => ClientError::SiblingsTooLarge { key: key(g), bytes: any(g), limit: any(g) },
         9 => ClientError::NoType,
         6 => ClientError::NotAMember,
-        0 => ClientError::Invalid(Invalid::Quorum { asked: a, n: b }),
-        1 => ClientError::Invalid(Invalid::Replicas { asked: a, n: b }),
+        0 => ClientError::Invalid(InvalidRequest::Quorum { asked: a, n: b }),
+        1 => ClientError::Invalid(InvalidRequest::Replicas { asked: a, n: b }),
         2 => ClientError::Overloaded { limit: any(g) },
         3 => ClientError::Timeout { needed: a, got: b },
         4 => {
@@ -190,7 +191,7 @@ fn client_error(g: &mut Gen) -> ClientError {
             ClientError::Unfit(*g.choose(&unfit).expect("not empty"))
         }
         7 => ClientError::Refused(refusal(g)),
-        8 => ClientError::Invalid(Invalid::OneValue),
+        8 => ClientError::Invalid(InvalidRequest::OneValue),
         _ => ClientError::StorageFailed,
     }
 }
@@ -341,8 +342,8 @@ fn types(g: &mut Gen, n: u8) -> BTreeMap<Vec<u8>, BucketType> {
     (0..below(g, 4)).map(|_| one(g)).collect()
 }
 
-fn opaque(g: &mut Gen) -> Opaque {
-    Opaque(any(g))
+fn opaque(g: &mut Gen) -> MetadataValue {
+    MetadataValue(any(g))
 }
 
 fn props(g: &mut Gen, n: u8) -> BTreeMap<Bucket, Register<Props>> {
@@ -626,7 +627,7 @@ fn config(g: &mut Gen) -> Config {
         request_memory_max: any(g),
         siblings_bytes_max: option(g, any),
         digest_reply_bytes_min: option(g, any),
-        healing: Healing { anti_entropy: any(g), read_repair: any(g), hints: any(g) },
+        healing: RepairMechanisms { anti_entropy: any(g), read_repair: any(g), hints: any(g) },
         flaw: None,
     }
 }

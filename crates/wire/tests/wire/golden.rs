@@ -8,11 +8,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
 use cartwheel_core::coverage::{CoverageMessage, Entry, EntryPage, Query, Refusal, Scan, Span};
-use cartwheel_core::datatype::{Count, Counter, DataType, Deferred, Recent, Set, State};
+use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::membership::{
     Bucket, BucketType, Change, Cluster, ClusterDigest, Contact, Datatype, Departure, LastBoot, Member,
-    MemberStatus, Opaque, Progress, Props, Register, Share,
+    MemberStatus, MetadataValue, Progress, Props, Register, Share,
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
@@ -151,12 +151,12 @@ fn replica_messages() {
 fn data_types() {
     let clock = || VersionVector::from_iter([dot(1, 2)]);
     let is = |state: State, golden: &str| {
-        let value = DataType::from_parts(clock(), state, Deferred::default());
+        let value = DataType::from_parts(clock(), state, DeferredRemovals::default());
         let bytes = encode_data_type(&value);
         assert_eq!(hex(&bytes), format!("{CLOCK}{golden}"));
         assert_eq!(decode_data_type(bytes), Ok(value));
     };
-    let recent = vec![Recent { request: 0x0102, amount: 5 }];
+    let recent = vec![RecentRequest { request: 0x0102, amount: 5 }];
     let count = Count { counter: 2, increments: 5, decrements: 0, recent };
     let counter = Counter([(dot(1, 2).actor, count)].into());
     is(State::Counter(counter), "12130a11100220053a08020100000000000042010a");
@@ -371,7 +371,7 @@ pub fn cluster_with_types() -> Cluster {
     let entry = |value: Option<&[u8]>| Register {
         count: 3,
         by: NodeId(0xa),
-        value: value.map(|value| Opaque(value.to_vec())),
+        value: value.map(|value| MetadataValue(value.to_vec())),
     };
     let metadata = [(b"gone".to_vec(), entry(None)), (b"user".to_vec(), entry(Some(b"{}")))];
     Cluster { types: types.into(), metadata: metadata.into(), ..cluster() }

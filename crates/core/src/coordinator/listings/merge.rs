@@ -9,7 +9,7 @@ use crate::coverage::{ENTRIES_PER_PAGE_MAX, Entry, PAGE_BYTES_MAX};
 #[derive(Debug, Default)]
 pub(super) struct Source {
     pub entries: VecDeque<Entry>,
-    /// True if the stream may return more entries.
+    /// This is true if the stream may return more entries.
     pub is_open: bool,
 }
 

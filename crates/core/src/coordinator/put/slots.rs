@@ -26,14 +26,14 @@ struct Slot {
     sets: HomeSet,
     /// The node that must store the write: the home itself, or another node, which then also stores a hint.
     node: NodeId,
-    /// True if `node` is a fallback that stores the write without a hint.
+    /// This is true if `node` is a fallback that stores the write without a hint.
     omits_hint: bool,
-    /// True if no fallback was left, and the coordinator has durably stored a hint.
+    /// This is true if no fallback was left, and the coordinator has durably stored a hint.
     has_local_hint: bool,
     is_settled: bool,
     /// The node whose copy counts as the vote of this slot.
     voter: Option<NodeId>,
-    /// True if the slot can get no further vote, because a node has stored the write, or `node` has refused it.
+    /// This is true if the slot can get no further vote, because a node has stored the write, or `node` has refused it.
     has_replied: bool,
 }
 

@@ -173,7 +173,7 @@ fn both_sides_of_a_partition_find_each_other_down_and_recover_afterwards() {
         world.run_until("all are alive", INTERVAL * 20, World::all_are_alive);
         world.run_intervals(100);
         assert!(world.all_are_alive());
-        assert_eq!(world.ignored(), SwimIgnored::default());
+        assert_eq!(world.ignored(), IgnoredSwimMessages::default());
     }
 }
 

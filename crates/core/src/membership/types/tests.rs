@@ -8,7 +8,7 @@ use super::*;
 use crate::boundary::Quorum;
 use crate::config::Config;
 use crate::membership::{
-    EffectiveProps, METADATA_ENTRIES_MAX, MetadataError, OTHERS_BYTES_MAX, Opaque, UnknownProps,
+    EffectiveProps, METADATA_ENTRIES_MAX, MetadataError, MetadataValue, OTHERS_BYTES_MAX, UnknownProps,
 };
 use crate::ring::Ring;
 use crate::version::Policy;
@@ -61,7 +61,7 @@ fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
         Step::Update(props) => cluster.set_type_props(by, &name, props).is_ok(),
         Step::SetBucketProps(props) => cluster.set_props(by, bucket(&name), props).is_ok(),
         Step::SetMetadata(value) => {
-            let value = value.map(|value| Opaque(vec![value]));
+            let value = value.map(|value| MetadataValue(vec![value]));
             cluster.set_metadata(by, vec![(name, value)]).is_ok()
         }
     };
@@ -297,7 +297,7 @@ fn the_numbers_of_types_and_entries_are_limited() {
     }
     let full = Err(TypeError::TooMany { limit: TYPES_MAX });
     assert_eq!(cluster.create_type(NodeId(1), name(TYPES_MAX), Props::default()), full);
-    let entry = |number| vec![(name(number), Some(Opaque(vec![1])))];
+    let entry = |number| vec![(name(number), Some(MetadataValue(vec![1])))];
     let all = (0..METADATA_ENTRIES_MAX).flat_map(entry).collect();
     assert_eq!(cluster.set_metadata(NodeId(1), all), Ok(()));
     let full = Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });

@@ -226,7 +226,7 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     let mut shop = shop();
     let places = [Scope::Type(b"any".to_vec()), bucket("any", "carts")];
     let entries = places.map(|scope| Entry::Grant("alice".to_owned(), Permission::Index, scope));
-    let stored = entries.iter().map(|entry| (entry.name(), Some(Opaque(b"true".to_vec()))));
+    let stored = entries.iter().map(|entry| (entry.name(), Some(MetadataValue(b"true".to_vec()))));
     shop.0.set_metadata(NodeId(1), stored.collect()).expect("stored");
     let policy = shop.policy();
     assert!(!policy.allows("alice", Permission::Index, &bucket("default", "carts")));

@@ -22,12 +22,12 @@ use super::*;
 use crate::http::ROUTES;
 
 /// The required permissions, and their scope: `""` (no bucket), `TYPE` or `TYPE/BUCKET`.
-type Required = (&'static [Permission], &'static str);
+type RequiredAccess = (&'static [Permission], &'static str);
 
-const ANY_USER: Required = (&[], "");
+const ANY_USER: RequiredAccess = (&[], "");
 
 /// Each method and path, with the required permissions.
-const CALLS: &[(&str, Required)] = &[
+const CALLS: &[(&str, RequiredAccess)] = &[
     ("GET /ping", ANY_USER),
     ("GET /", ANY_USER),
     ("GET /stats", ANY_USER),
@@ -73,7 +73,7 @@ const CALLS: &[(&str, Required)] = &[
 
 /// Returns all messages that clients can send, except those for starting TLS and logging in.
 #[expect(clippy::too_many_lines, reason = "a table")]
-fn messages() -> Vec<(u8, Vec<u8>, Required)> {
+fn messages() -> Vec<(u8, Vec<u8>, RequiredAccess)> {
     let (maps, carts, key) = (Some("maps".into()), "carts".into(), "k".into());
     let message = |code, message: &dyn EncodableMessage, required| (code, message.bytes(), required);
     let put = RpbPutReq { bucket: carts, key: Some(key), ..RpbPutReq::default() };
@@ -239,7 +239,7 @@ impl TestClient {
         policy
     }
 
-    fn expected_outcome(&self, (permissions, place): Required) -> Outcome {
+    fn expected_outcome(&self, (permissions, place): RequiredAccess) -> Outcome {
         let holds = |granted: &str| {
             granted.is_empty() || granted == place || place.starts_with(&format!("{granted}/"))
         };
@@ -263,7 +263,7 @@ fn scope(place: &str) -> Scope {
     }
 }
 
-fn calls() -> Vec<(String, Required)> {
+fn calls() -> Vec<(String, RequiredAccess)> {
     let of_operators =
         ROUTES.iter().map(|(method, path)| (format!("{method} /cartwheel/{path}"), (&[Admin][..], "")));
     CALLS.iter().map(|(line, required)| ((*line).to_owned(), *required)).chain(of_operators).collect()

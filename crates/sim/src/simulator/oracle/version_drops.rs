@@ -30,7 +30,8 @@ struct VersionDrop {
     written_at: WallTime,
     replacement: WriteId,
     replacement_written_at: WallTime,
-    /// True if the past of the replacement contains the dropped version. Otherwise, last-write-wins has dropped it.
+    /// This is true if the past of the replacement contains the dropped version. Otherwise, last-write-wins has dropped
+    /// it.
     is_causal: bool,
 }
 

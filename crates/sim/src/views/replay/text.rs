@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{NodeState, RecordState, Situation, UnderWay, VersionState, View};
+use super::{NodeState, PendingMessage, RecordState, Situation, VersionState, View};
 use crate::views::words::{join, seconds};
 
 /// The maximum number of lines of a list. Longer lists are cut; `--json` prints them in full.
@@ -63,7 +63,8 @@ impl Situation {
         let count = self.under_way.len();
         let plural = if count == 1 { "" } else { "s" };
         writeln!(f, "\nunder way     {count} message{plural}{about}")?;
-        for UnderWay { from, to, kind, text, keys, sent_ns, due_ns } in self.under_way.iter().take(LINES_MAX)
+        for PendingMessage { from, to, kind, text, keys, sent_ns, due_ns } in
+            self.under_way.iter().take(LINES_MAX)
         {
             let due = due_ns.map_or_else(|| "later".into(), precise_seconds);
             let keys = if self.key.is_some() { String::new() } else { format!(" {}", keys.join(" ")) };

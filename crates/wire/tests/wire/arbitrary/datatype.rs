@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::datatype::{
-    Count, Counter, DataType, Deferred, DotSet, Entry, Field, FieldKind, FieldOp, FieldValue, Flag, FlagOp,
-    Hll, Map, MapOp, Mutation, Op, Recent, Refusal, Register, Removal, Removed, Set, SetOp, State,
+    Count, Counter, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldOp, FieldValue, Flag,
+    FlagOp, Hll, Map, MapOp, Mutation, Op, RecentRequest, Refusal, Register, Removal, RemovalTarget, Set,
+    SetOp, State,
 };
 use cartwheel_core::version::{Dot, VersionVector};
 use quickcheck::Gen;
@@ -42,7 +43,7 @@ fn dot_in_clock(g: &mut Gen, clock: &VersionVector) -> Option<Dot> {
 }
 
 fn counter(g: &mut Gen, clock: &VersionVector) -> Counter {
-    let recent = |g: &mut Gen| Recent { request: any(g), amount: any(g) };
+    let recent = |g: &mut Gen| RecentRequest { request: any(g), amount: any(g) };
     let count = |g: &mut Gen, dot: Dot| {
         let made =
             Count { counter: dot.counter, increments: any(g), decrements: any(g), recent: many(g, recent) };
@@ -86,16 +87,16 @@ fn hll(g: &mut Gen) -> Hll {
     Hll::from_registers(registers).expect("within the bounds")
 }
 
-fn deferred(g: &mut Gen) -> Deferred {
+fn deferred(g: &mut Gen) -> DeferredRemovals {
     let removals = |g: &mut Gen| many(g, removal).into_iter().collect::<BTreeSet<_>>();
-    Deferred(many(g, |g| (vector(g).entries().to_vec(), removals(g))).into_iter().collect())
+    DeferredRemovals(many(g, |g| (vector(g).entries().to_vec(), removals(g))).into_iter().collect())
 }
 
 fn removal(g: &mut Gen) -> Removal {
     let removed = match below(g, 3) {
-        0 => Removed::Field,
-        1 => Removed::Flag,
-        _ => Removed::Element(bytes(g)),
+        0 => RemovalTarget::Field,
+        1 => RemovalTarget::Flag,
+        _ => RemovalTarget::Element(bytes(g)),
     };
     Removal { path: many(g, field).into_iter().take(16).collect(), removed }
 }

@@ -6,7 +6,7 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-use super::super::{Identity, Swim, SwimEffect, SwimIgnored, SwimTimer};
+use super::super::{Identity, IgnoredSwimMessages, Swim, SwimEffect, SwimTimer};
 use crate::id::NodeId;
 use crate::rng::CoreRng;
 use crate::time::Instant;
@@ -249,8 +249,8 @@ impl World {
         self.running.values().map(|process| *process.swim.foca.identity())
     }
 
-    pub fn ignored(&self) -> SwimIgnored {
-        self.running.values().fold(SwimIgnored::default(), |sum, process| SwimIgnored {
+    pub fn ignored(&self) -> IgnoredSwimMessages {
+        self.running.values().fold(IgnoredSwimMessages::default(), |sum, process| IgnoredSwimMessages {
             malformed: sum.malformed + process.swim.ignored().malformed,
             strangers: sum.strangers + process.swim.ignored().strangers,
         })
