@@ -108,7 +108,7 @@ pub use tls::Tls;
 
 /// The earlier name of [`UnmetCondition`].
 #[deprecated(note = "use `UnmetCondition`")]
-pub type Unmet = UnmetCondition;
+pub use error::UnmetCondition as Unmet;
 
 /// The former name of [`PutResponse`].
 #[deprecated(note = "renamed to `PutResponse`")]

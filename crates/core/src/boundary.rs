@@ -6,7 +6,6 @@ use core::time::Duration;
 
 use crate::coverage::{CoverageReply, CoverageRequest};
 use crate::datatype::{Op, Refusal};
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
 pub use crate::former_names::{Invalid, Unfit};
 use crate::id::{CallId, NodeId, RequestId};
 use crate::key::Key;

@@ -14,14 +14,13 @@ use crate::id::NodeId;
 use crate::key::Key;
 use crate::membership::{Bucket, Cluster, EffectiveProps, IgnoredSwimMessages, LastBoot, UnknownProps};
 use crate::node::Status;
-use crate::replica::{AfterLastHint, UpdateError, WriteContent};
 use crate::ring::{Partition, Ring};
 use crate::storage::RecordSummary;
 use crate::version::{Policy, Siblings};
 
 /// The former name of [`UnmetCondition`].
 #[deprecated(note = "renamed to `UnmetCondition`")]
-pub type Unfit = UnmetCondition;
+pub use crate::boundary::UnmetCondition as Unfit;
 
 /// The former name of [`EntryPage`].
 #[deprecated(note = "renamed to `EntryPage`")]
@@ -39,17 +38,17 @@ pub type Others = UnknownProps;
 #[deprecated(note = "renamed to `EffectiveProps`")]
 pub type Rules = EffectiveProps;
 
-/// The former name of [`UpdateError`].
+/// The former name of [`UpdateError`](crate::replica::UpdateError).
 #[deprecated(note = "renamed to `UpdateError`")]
-pub type Refused = UpdateError;
+pub use crate::replica::UpdateError as Refused;
 
-/// The former name of [`AfterLastHint`].
+/// The former name of [`AfterLastHint`](crate::replica::AfterLastHint).
 #[deprecated(note = "renamed to `AfterLastHint`")]
-pub type Settled = AfterLastHint;
+pub use crate::replica::AfterLastHint as Settled;
 
-/// The former name of [`WriteContent`].
+/// The former name of [`WriteContent`](crate::replica::WriteContent).
 #[deprecated(note = "renamed to `WriteContent`")]
-pub type Written = WriteContent;
+pub use crate::replica::WriteContent as Written;
 
 /// The former name of [`RecordSummary`].
 #[deprecated(note = "renamed to `RecordSummary`")]

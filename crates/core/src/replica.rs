@@ -14,7 +14,6 @@ mod serve;
 #[cfg(test)]
 pub(crate) mod test_node;
 
-#[expect(deprecated, reason = "programs for earlier releases use the old names")]
 pub use crate::former_names::{Refused, Settled, Written};
 pub(crate) use handoff::Handoff;
 pub(crate) use hint_delivery::HintDelivery;

@@ -46,7 +46,7 @@ pub type Ask = OutgoingRequest;
 
 /// The former name of [`NextStep`].
 #[deprecated(note = "renamed to `NextStep`")]
-pub type Next = NextStep;
+pub use crate::workload::NextStep as Next;
 
 /// The former name of [`WriteSet`].
 #[deprecated(note = "renamed to `WriteSet`")]

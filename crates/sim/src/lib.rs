@@ -27,7 +27,7 @@ pub use views::{replay, report, trace};
 
 /// The former name of [`NodeEvent`].
 #[deprecated(note = "renamed to `NodeEvent`")]
-pub type Lived<'a> = NodeEvent<'a>;
+pub use self::NodeEvent as Lived;
 
 /// The former name of [`TimelineEntry`].
 #[deprecated(note = "renamed to `TimelineEntry`")]

@@ -28,7 +28,7 @@ pub use workload::{ArrivalSpec, KindSpec, Mix, PopularitySpec, TypeSpec, Workloa
 
 /// The former name of [`VisitAction`].
 #[deprecated(note = "renamed to `VisitAction`")]
-pub type Deed = VisitAction;
+pub use self::VisitAction as Deed;
 
 /// The contents of a scenario file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

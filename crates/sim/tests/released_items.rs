@@ -97,6 +97,9 @@ mod core {
         WriteOptions { w pw dw node_confirms sloppy n condition };
     }
     use cartwheel_core::Invalid::{OneValue, Replicas};
+    use cartwheel_core::Unfit::Modified;
+    use cartwheel_core::replica::{Refused::MovedOn, Settled::KeepRecord, Written::Changed};
+    use cartwheel_sim::{Lived::Born, scenario::Deed::AddBlindly, workload::Next::Think};
 }
 
 mod core_anti_entropy {
