@@ -7,6 +7,7 @@ mod get;
 mod listings;
 mod put;
 pub mod quorum;
+mod recent_puts;
 mod remote_puts;
 mod request_memory;
 

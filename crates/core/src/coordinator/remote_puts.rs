@@ -4,39 +4,32 @@
 //! deleted. If this node knows the dot of that version, it does not issue a second one. Otherwise readers would see the
 //! same write again.
 
-use alloc::collections::{BTreeMap, VecDeque};
-
+use super::recent_puts::RecentPuts;
 use crate::id::RequestId;
 use crate::key::Key;
 use crate::version::{Dot, Siblings};
 
 /// The dots of the latest puts that other nodes have coordinated.
 #[derive(Debug, Default)]
-pub(crate) struct RemotePuts {
-    dots: BTreeMap<(RequestId, Key), Dot>,
-    /// The oldest request comes first.
-    order: VecDeque<(RequestId, Key)>,
-}
+pub(crate) struct RemotePuts(RecentPuts<Dot>);
 
 impl RemotePuts {
     /// Records the requests that created the `siblings` of `key`, which another node has sent. At most `memory_max`
     /// requests are remembered.
     pub fn record(&mut self, key: &Key, siblings: &Siblings, memory_max: u32) {
         for version in siblings.versions() {
-            let name = (version.request, key.clone());
-            if self.dots.insert(name.clone(), version.dot).is_none() {
-                self.order.push_back(name);
+            match self.0.get_mut(version.request, key) {
+                Some(dot) => *dot = version.dot,
+                None => self.0.push(version.request, key.clone(), version.dot),
             }
         }
-        while self.order.len() > memory_max as usize {
-            if let Some(oldest) = self.order.pop_front() {
-                self.dots.remove(&oldest);
-            }
+        while self.0.len() > memory_max as usize {
+            self.0.pop();
         }
     }
 
     pub fn dot(&self, request: RequestId, key: &Key) -> Option<Dot> {
-        self.dots.get(&(request, key.clone())).copied()
+        self.0.get(request, key).copied()
     }
 }
 

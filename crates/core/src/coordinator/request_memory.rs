@@ -1,7 +1,8 @@
 //! Remembers puts by their request id, so that this node does not execute them again when they are repeated.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 
+use super::recent_puts::RecentPuts;
 use crate::boundary::Answer;
 use crate::id::{OpId, RequestId};
 use crate::key::Key;
@@ -14,10 +15,6 @@ const ANSWERS_BYTES_MAX: u64 = 16 << 20;
 /// Approximate sizes in bytes: of a version without its value and its past, and of a dot.
 const VERSION_BYTES: u64 = 128;
 const DOT_BYTES: u64 = 40;
-
-/// Identifies a put. The key is part of it, because clients choose request ids independently: the same id for another
-/// key means another put.
-type PutId = (RequestId, Key);
 
 #[derive(Clone, Debug)]
 pub(crate) enum RequestStatus {
@@ -32,28 +29,21 @@ pub(crate) enum RequestStatus {
 /// Contains all running puts, and the last `request_memory_max` puts that have ended and have created a version.
 #[derive(Debug, Default)]
 pub(crate) struct RequestMemory {
-    entries: BTreeMap<PutId, Entry>,
-    ended: VecDeque<(u64, PutId)>,
-    /// The number of entries at the front of `ended` that have no response any more.
+    running: BTreeMap<(RequestId, Key), RequestStatus>,
+    ended: RecentPuts<RequestStatus>,
+    /// The number of slots at the front of `ended` that have no response any more.
     without_answer: usize,
     answers_bytes: u64,
-    last_number: u64,
-}
-
-#[derive(Debug)]
-struct Entry {
-    /// If `ended` contains the same put with another number, that element is outdated.
-    number: u64,
-    status: RequestStatus,
 }
 
 impl RequestMemory {
     pub fn status(&self, request: RequestId, key: &Key) -> Option<&RequestStatus> {
-        self.entries.get(&(request, key.clone())).map(|entry| &entry.status)
+        self.running.get(&(request, key.clone())).or_else(|| self.ended.get(request, key))
     }
 
     pub fn record_start(&mut self, request: RequestId, key: &Key, op: OpId) {
-        self.insert((request, key.clone()), RequestStatus::Running(op));
+        self.forget_ended(request, key);
+        self.running.insert((request, key.clone()), RequestStatus::Running(op));
     }
 
     pub fn record_success(
@@ -66,53 +56,42 @@ impl RequestMemory {
     ) {
         let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
         let status = RequestStatus::Done { dot, answer: is_kept.then_some(answer) };
-        self.insert_ended((request, key.clone()), status, memory_max);
+        if self.running.remove(&(request, key.clone())).is_none() {
+            self.forget_ended(request, key);
+        }
+        self.insert_ended(request, key, status, memory_max);
     }
 
     /// Records that the operation `op` has ended. If it did not succeed, the put may be tried again. `dot` is the dot
     /// that it has issued, if any.
     pub fn record_end(&mut self, request: RequestId, key: &Key, op: OpId, dot: Option<Dot>, memory_max: u32) {
-        if matches!(self.status(request, key), Some(RequestStatus::Running(running)) if *running == op) {
-            let put = (request, key.clone());
-            match dot {
-                Some(dot) => self.insert_ended(put, RequestStatus::Tried(dot), memory_max),
-                None => self.remove_put(&put),
+        let put = (request, key.clone());
+        if matches!(self.running.get(&put), Some(RequestStatus::Running(running)) if *running == op) {
+            self.running.remove(&put);
+            if let Some(dot) = dot {
+                self.insert_ended(request, key, RequestStatus::Tried(dot), memory_max);
             }
         }
     }
 
-    fn insert(&mut self, put: PutId, status: RequestStatus) {
-        self.remove_put(&put);
-        self.last_number += 1;
+    fn forget_ended(&mut self, request: RequestId, key: &Key) {
+        self.answers_bytes -= self.ended.take(request, key).map_or(0, |status| status.answer_bytes());
+    }
+
+    fn insert_ended(&mut self, request: RequestId, key: &Key, status: RequestStatus, memory_max: u32) {
         self.answers_bytes += status.answer_bytes();
-        self.entries.insert(put, Entry { number: self.last_number, status });
-    }
-
-    fn remove_put(&mut self, put: &PutId) {
-        if let Some(entry) = self.entries.remove(put) {
-            self.answers_bytes -= entry.status.answer_bytes();
-        }
-    }
-
-    fn insert_ended(&mut self, put: PutId, status: RequestStatus, memory_max: u32) {
-        self.insert(put.clone(), status);
-        self.ended.push_back((self.last_number, put));
+        self.ended.push(request, key.clone(), status);
         while self.ended.len() > memory_max as usize {
-            let Some((number, oldest)) = self.ended.pop_front() else { return };
+            self.answers_bytes -= self.ended.pop().map_or(0, |status| status.answer_bytes());
             self.without_answer = self.without_answer.saturating_sub(1);
-            if self.entries.get(&oldest).is_some_and(|entry| entry.number == number) {
-                self.remove_put(&oldest);
-            }
         }
-        while self.answers_bytes > ANSWERS_BYTES_MAX {
-            let Some((number, put)) = self.ended.get(self.without_answer) else { return };
-            self.without_answer += 1;
-            let entry = self.entries.get_mut(put).filter(|entry| entry.number == *number);
-            if let Some(Entry { status: RequestStatus::Done { answer, .. }, .. }) = entry
+        while self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len() {
+            if let Some(RequestStatus::Done { answer, .. }) = self.ended.at_mut(self.without_answer)
                 && let Some(answer) = answer.take()
             {
                 self.answers_bytes -= bytes_of(&answer).unwrap_or(0);
             }
+            self.without_answer += 1;
         }
     }
 }
