@@ -432,11 +432,11 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
             let name = requested
                 .and_then(|requested| requested.name_of(*node))
                 .map_or_else(|| names.of(*node), str::to_owned);
-            format!(
-                "{name} has not made itself known to this cluster; known are {}; start it with a configuration that \
-                 lists a member",
-                names.list()
-            )
+            let advice = match requested.is_some_and(|requested| requested.new_node() == Some(*node)) {
+                true => "start it with a configuration that lists a member",
+                false => "name one of them",
+            };
+            format!("{name} has not made itself known to this cluster; known are {}; {advice}", names.list())
         }
         PlanError::Status { node, status, needed } => {
             let is_new_node = requested.is_some_and(|requested| requested.new_node() == Some(*node));
@@ -556,6 +556,21 @@ mod tests {
         ] {
             let refused = change(json).expect_err(json);
             assert!(refused.contains(why), "{refused:?} should say {why:?}");
+        }
+    }
+
+    #[test]
+    fn the_advice_to_start_an_unknown_node_is_only_for_one_that_joins() {
+        let error = PlanError::UnknownNode(NodeId::from_name("n9"));
+        for (json, advice) in [
+            (r#"{"node":"n9","change":"join"}"#, "lists a member"),
+            (r#"{"node":"n2","change":"replace","with":"n9"}"#, "lists a member"),
+            (r#"{"node":"n9","change":"replace","with":"n2"}"#, "name one of them"),
+            (r#"{"node":"n9","change":"leave"}"#, "name one of them"),
+        ] {
+            let report: ChangeReport = serde_json::from_str(json).expect("a change");
+            let message = refusal(&cluster(), &error, Some(&report)).message;
+            assert!(message.starts_with("n9 ") && message.ends_with(advice), "{json}: {message}");
         }
     }
 

@@ -33,6 +33,8 @@ pub struct Client {
     pub tls: Option<CallerTls>,
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
+    /// The next step for the operator if the node does not answer.
+    advice: &'static str,
 }
 
 /// Runs a command. If it fails, this prints the reason, which is one line.
@@ -64,7 +66,8 @@ impl FromStr for Client {
         let authority = authority.ok_or_else(|| {
             format!("{text:?} names no node; allowed are http://HOST:PORT and https://HOST:PORT")
         })?;
-        Ok(Self { authority, uses_tls, tls: None, credentials: None })
+        let advice = "name a node that runs with --node URL or CARTWHEEL_NODE";
+        Ok(Self { authority, uses_tls, tls: None, credentials: None, advice })
     }
 }
 
@@ -72,7 +75,7 @@ impl Client {
     /// Returns a client for another node of the same cluster, with the same scheme and the same credentials.
     pub fn other_node(&self, address: &str) -> Result<Self, String> {
         let other_node: Self = format!("{}{address}", if self.uses_tls { HTTPS } else { HTTP }).parse()?;
-        Ok(Self { authority: other_node.authority, ..self.clone() })
+        Ok(Self { authority: other_node.authority, advice: "check whether that node runs", ..self.clone() })
     }
 
     pub async fn cluster(&self) -> Result<ClusterReport, String> {
@@ -135,8 +138,7 @@ impl Client {
     ) -> Result<Response<Bytes>, String> {
         let result = timeout(time_max, self.exchange(method, path, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no answer within {} s", time_max.as_secs())));
-        result
-            .map_err(|why| format!("{self}: {why}; name a node that runs with --node URL or CARTWHEEL_NODE"))
+        result.map_err(|why| format!("{self}: {why}; {}", self.advice))
     }
 
     fn failure(&self, response: &Response<Bytes>) -> String {
