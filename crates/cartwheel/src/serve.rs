@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use cartwheel_node::degraded::{self, Retries};
 use cartwheel_node::{LogFormat, RunError, Settings, StartError};
 use rustix::process::{Resource, getrlimit, setrlimit};
+use tokio::runtime::Builder;
 use tracing_subscriber::EnvFilter;
 
 use crate::output::{CommandResult, report_bad_input};
@@ -31,9 +32,13 @@ pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
     let settings = Settings::load_with(&config, environment())?;
     start_log(settings.file.log);
     raise_file_limit(settings.file.connections_max);
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let mut runtime = Builder::new_multi_thread();
     if std::env::var_os(NETWORK_THREADS).is_none() {
-        runtime.worker_threads(network_threads());
+        match network_threads() {
+            // This scheduler runs tasks strictly in turn, which makes the rounds of the server task larger.
+            1 => runtime = Builder::new_current_thread(),
+            threads => _ = runtime.worker_threads(threads),
+        }
     }
     let runtime = runtime.enable_all().build().map_err(|error| format!("cannot start: {error}"))?;
     Ok(runtime.block_on(serve(settings, stop_with_input)))

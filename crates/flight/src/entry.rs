@@ -1,16 +1,17 @@
 //! Encodes and decodes the content of the frames.
 
-use std::ops::Range;
-
 use bytes::{Buf, Bytes};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::{Boot, Config, Input};
-use cartwheel_wire::{DecodeError, decode_boot, decode_config, decode_input, encode_boot, encode_config};
+use cartwheel_wire::{
+    DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, decode_input, encode_boot,
+    encode_config, put_input, write_padded_varint,
+};
 use prost::Message as _;
 use prost::encoding::encode_varint;
 
-use crate::repeated_values::{self, WrittenValues};
+use crate::repeated_values::WrittenValues;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Values {
@@ -118,11 +119,9 @@ struct EntrySchema {
 const MONOTONIC_KEY: u8 = 1 << 3;
 const WALL_KEY: u8 = 2 << 3;
 const DIGEST_KEY: u8 = (3 << 3) | 5;
-const INPUT_KEY: u8 = (4 << 3) | 2;
+const INPUT_TAG: u32 = 4;
 
-/// The size of a length that is written after the bytes that it counts. It is a varint with leading zeros.
-const LENGTH_BYTES: usize = 5;
-/// The size of a time that is written later, also as a varint with leading zeros.
+/// The size of a time that is written later. It is a varint with leading zeros.
 const TIME_BYTES: usize = 10;
 
 impl Head {
@@ -180,13 +179,11 @@ impl Head {
 /// contains it even if the node panics.
 #[derive(Debug)]
 pub struct Entries {
-    plain: Vec<u8>,
-    /// The positions of large values in `plain`.
-    values: Vec<Range<usize>>,
+    message: SplitMessage,
     began: Now,
     last: Now,
-    /// The position of the last entry, which starts with its length.
-    last_entry: usize,
+    /// The length with which the last entry starts.
+    last_entry: LengthSlot,
     /// The position of the times in the first entry.
     times: usize,
     pub(crate) first: u64,
@@ -194,66 +191,52 @@ pub struct Entries {
 }
 
 impl Entries {
-    /// `first` is the number of the first input. `capacity` is the expected size of all entries in bytes.
-    pub fn new(first: u64, capacity: usize) -> Self {
-        let mut plain = Vec::with_capacity(capacity);
-        encode_varint(first, &mut plain);
-        let last_entry = plain.len();
-        Self {
-            plain,
-            values: Vec::new(),
-            began: Now::default(),
-            last: Now::default(),
-            last_entry,
-            times: last_entry + LENGTH_BYTES,
-            first,
-            count: 0,
-        }
+    /// `first` is the number of the first input.
+    pub fn new(first: u64) -> Self {
+        Self::in_message(first, SplitMessage::default())
     }
 
-    /// Adds an `input` that the node has received at `now`. `message` is its encoding.
-    pub fn add(&mut self, now: Now, input: &Input, message: &impl prost::Message) {
-        let plain = &mut self.plain;
-        self.last_entry = plain.len();
-        plain.extend([0; LENGTH_BYTES]);
+    /// Returns an empty batch for the inputs after these, which will probably have a similar size.
+    pub(crate) fn successor(&self, bytes_max: usize) -> Self {
+        let bytes = self.copied_bytes().min(bytes_max) * 5 / 4;
+        let values = self.message.values().len() * 5 / 4;
+        Self::in_message(self.first + self.count, SplitMessage::with_capacity(bytes, values))
+    }
+
+    fn in_message(first: u64, mut message: SplitMessage) -> Self {
+        encode_varint(first, &mut message.bytes);
+        let (began, last, last_entry) = Default::default();
+        Self { message, began, last, last_entry, times: 0, first, count: 0 }
+    }
+
+    /// Adds an `input` that the node has received at `now`. If a peer has sent it, `encoded` can be its message.
+    pub fn add(&mut self, now: Now, input: &Input, encoded: Option<&Bytes>) {
+        self.last_entry = self.message.reserve_length();
+        let bytes = &mut self.message.bytes;
         if self.count == 0 {
-            self.began = now;
-            plain.extend([0; 2 * (1 + TIME_BYTES)]);
-        } else {
+            (self.began, self.times) = (now, bytes.len());
+            bytes.extend([0; 2 * (1 + TIME_BYTES)]);
+        } else if now != self.last {
             let monotonic_ns = now.monotonic.0.wrapping_sub(self.last.monotonic.0);
             let wall_us = now.wall.0.wrapping_sub(self.last.wall.0).cast_signed();
-            plain.push(MONOTONIC_KEY);
-            encode_varint(monotonic_ns, plain);
-            plain.push(WALL_KEY);
-            encode_varint(zigzag(wall_us), plain);
+            bytes.push(MONOTONIC_KEY);
+            encode_varint(monotonic_ns, bytes);
+            bytes.push(WALL_KEY);
+            encode_varint(zigzag(wall_us), bytes);
         }
         self.last = now;
         self.count += 1;
-        plain.push(INPUT_KEY);
-        let length = plain.len();
-        plain.extend([0; LENGTH_BYTES]);
-        message.encode_raw(plain);
-        let begin = length + LENGTH_BYTES;
-        repeated_values::find(input, &plain[begin..], |value| {
-            self.values.push(begin + value.start..begin + value.end);
-        });
-        self.write_length(length);
-        self.write_length(self.last_entry);
+        self.message.put_field(INPUT_TAG, |message| put_input(message, input, encoded));
+        self.message.fill_length(self.last_entry);
     }
 
     /// Adds the digest of the outputs that followed the last input.
     pub fn add_digest(&mut self, digest: u32) {
         if self.count > 0 {
-            self.plain.push(DIGEST_KEY);
-            self.plain.extend(digest.to_le_bytes());
-            self.write_length(self.last_entry);
+            self.message.bytes.push(DIGEST_KEY);
+            self.message.bytes.extend(digest.to_le_bytes());
+            self.message.fill_length(self.last_entry);
         }
-    }
-
-    /// Writes the number of bytes after the length at `at`.
-    fn write_length(&mut self, at: usize) {
-        let length = self.plain.len() - at - LENGTH_BYTES;
-        write_long_varint(&mut self.plain[at..at + LENGTH_BYTES], length as u64);
     }
 
     /// Returns the time of the first input. `None`: there are no inputs.
@@ -263,7 +246,12 @@ impl Entries {
 
     /// Returns the size of the entries in bytes, before compression.
     pub fn bytes(&self) -> usize {
-        self.plain.len()
+        self.message.total_bytes()
+    }
+
+    /// Returns the size of the entries without their large values, which the batch only refers to.
+    pub(crate) fn copied_bytes(&self) -> usize {
+        self.message.bytes.len()
     }
 
     /// Appends the content of a frame to `content`. The head of the segment contains the time `since`, and the frames
@@ -272,25 +260,15 @@ impl Entries {
         if self.count > 0 {
             let monotonic_ns = self.began.monotonic.0.wrapping_sub(since.monotonic.0);
             let wall_us = self.began.wall.0.wrapping_sub(since.wall.0).cast_signed();
-            let times = &mut self.plain[self.times..self.times + 2 * (1 + TIME_BYTES)];
+            let times = &mut self.message.bytes[self.times..self.times + 2 * (1 + TIME_BYTES)];
             let (monotonic, wall) = times.split_at_mut(1 + TIME_BYTES);
             monotonic[0] = MONOTONIC_KEY;
-            write_long_varint(&mut monotonic[1..], monotonic_ns);
+            write_padded_varint(&mut monotonic[1..], monotonic_ns);
             wall[0] = WALL_KEY;
-            write_long_varint(&mut wall[1..], zigzag(wall_us));
+            write_padded_varint(&mut wall[1..], zigzag(wall_us));
         }
-        written.replace(&self.plain, &self.values, content);
+        written.replace(&self.message, content);
     }
-}
-
-/// Writes a varint that fills `bytes`. The value must fit.
-fn write_long_varint(bytes: &mut [u8], mut value: u64) {
-    let last = bytes.len() - 1;
-    for byte in &mut bytes[..last] {
-        *byte = (value as u8 & 0x7f) | 0x80;
-        value >>= 7;
-    }
-    bytes[last] = value as u8;
 }
 
 /// Encodes a signed number as protobuf's `sint64` does.

@@ -11,7 +11,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Input, Output};
-use cartwheel_wire::{input_message, peer_input_message};
 
 use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
@@ -21,9 +20,9 @@ use crate::writer::Writer;
 const BATCHES_MAX: usize = 4_096;
 /// The maximum size of the inputs that wait for the disk, in bytes.
 const QUEUE_BYTES_MAX: u64 = 64 << 20;
-/// The recorder hands a batch to its thread when the batch has this many bytes. A larger one would compress hardly
-/// better, because LZ4 only looks back 64 KiB.
-pub(crate) const BATCH_BYTES: usize = 128 << 10;
+/// The recorder hands a batch to its thread when the batch has this many bytes, or this many without its large values.
+pub(crate) const BATCH_BYTES: usize = 1 << 20;
+const COPIED_BYTES_MAX: usize = 128 << 10;
 /// The recorder hands a batch to its thread when the first input is this old.
 const BATCH_SPAN: Duration = Duration::from_millis(20);
 
@@ -92,28 +91,15 @@ impl Recorder {
         let (queue, batches) = sync_channel(BATCHES_MAX);
         let run = move || run(writer, &batches);
         let writer = std::thread::Builder::new().name("flight".into()).spawn(run)?;
-        Ok(Self {
-            values,
-            digest,
-            batch: Entries::new(0, 0),
-            queue: Some(queue),
-            writer: Some(writer),
-            gauges,
-        })
+        Ok(Self { values, digest, batch: Entries::new(0), queue: Some(queue), writer: Some(writer), gauges })
     }
 
     /// Records an `input` that the node is about to handle. If a peer sent it, `bytes` are its message, so that the
     /// recorder need not encode it again.
-    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<Bytes>) {
-        match (input, bytes, self.values) {
-            (Input::Peer { from, .. }, Some(bytes), Values::Whole) => {
-                self.batch.add(now, input, &peer_input_message(*from, bytes));
-            }
-            (input, _, Values::Whole) => self.batch.add(now, input, &input_message(input)),
-            (input, _, Values::Hashes) => {
-                let input = redact_input(input);
-                self.batch.add(now, &input, &input_message(&input));
-            }
+    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
+        match self.values {
+            Values::Whole => self.batch.add(now, input, bytes),
+            Values::Hashes => self.batch.add(now, &redact_input(input), None),
         }
     }
 
@@ -125,7 +111,8 @@ impl Recorder {
     /// Returns the time at which the current batch must be flushed. `None`: the batch is empty.
     pub fn due(&self) -> Option<Instant> {
         let began = self.batch.began()?.monotonic;
-        Some(if self.batch.bytes() >= BATCH_BYTES { began } else { began + BATCH_SPAN })
+        let is_full = self.batch.bytes() >= BATCH_BYTES || self.batch.copied_bytes() >= COPIED_BYTES_MAX;
+        Some(if is_full { began } else { began + BATCH_SPAN })
     }
 
     /// Hands the current batch to the thread. Never waits.
@@ -133,9 +120,7 @@ impl Recorder {
         if self.batch.began().is_none() {
             return RecordOutcome::Yes;
         }
-        // The next batch will probably have a similar size.
-        let capacity = self.batch.bytes().min(BATCH_BYTES) * 5 / 4;
-        let next = Entries::new(self.batch.first + self.batch.count, capacity);
+        let next = self.batch.successor(COPIED_BYTES_MAX);
         let batch = std::mem::replace(&mut self.batch, next);
         let (count, bytes) = (batch.count, batch.bytes() as u64);
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX

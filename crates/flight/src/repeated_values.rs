@@ -4,70 +4,21 @@
 //! If the part with the value is damaged, later occurrences are read as [redacted](crate::redact) values.
 
 use std::collections::{HashMap, HashSet};
-use std::hash::{BuildHasherDefault, Hasher};
-use std::ops::Range;
+use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 use bytes::{Buf, Bytes};
-use cartwheel_core::Input;
-use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::WriteContent;
-use cartwheel_core::storage::StorageCompletion;
-use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientOp, ClientRequest};
-use cartwheel_wire::DecodeError;
+use cartwheel_core::canonical::CanonicalBytes;
+use cartwheel_wire::{DecodeError, LargeValue, SplitMessage};
 use prost::encoding::{decode_varint, encode_varint};
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use crate::format::PAYLOAD_BYTES_MAX;
 use crate::redact::repeat_hash;
 
-/// The minimum size in bytes of a value that is worth replacing with a hash.
-const VALUE_BYTES_MIN: usize = 256;
 /// The maximum size of the values in a segment that later inputs can refer to, in bytes. A reader keeps them in memory.
 const VALUES_BYTES_MAX: usize = 64 << 20;
-/// The maximum number of bytes between two values. It limits the search for them.
-const GAP_MAX: usize = 4_096;
-
-/// Returns the positions of the large values of `input` in `encoded`. It may leave out some: they are then written again.
-pub(crate) fn find(input: &Input, encoded: &[u8], mut visit: impl FnMut(Range<usize>)) {
-    let (value, siblings) = values(input);
-    let versions = siblings.map_or(&[][..], Siblings::versions);
-    let mut from = 0;
-    for value in value.into_iter().chain(versions.iter().map(|version| &version.value)) {
-        let Value::Data(value) = value else { continue };
-        let Some(start) = value.first_chunk::<16>().filter(|_| value.len() >= VALUE_BYTES_MIN) else {
-            continue;
-        };
-        let mut places = encoded[from..].windows(value.len()).take(GAP_MAX);
-        // Comparing whole values would take time. A wrong place does no harm, because its bytes are written, not the value.
-        let Some(gap) = places.position(|place| place.first_chunk() == Some(start)) else { return };
-        let begin = from + gap;
-        from = begin + value.len();
-        visit(begin..from);
-    }
-}
-
-/// Returns the values of the inputs that real nodes get most often.
-fn values(input: &Input) -> (Option<&Value>, Option<&Siblings>) {
-    match input {
-        Input::Client(ClientRequest { op: ClientOp::Put { value, .. }, .. }) => (Some(value), None),
-        Input::Peer { message, .. } => match message {
-            Message::Replica(
-                ReplicaMessage::ReadReply { result: Ok(siblings), .. }
-                | ReplicaMessage::Write { siblings, .. },
-            ) => (None, Some(siblings)),
-            Message::Forward(ForwardMessage::Request { value: WriteContent::Value(value), .. }) => {
-                (Some(value), None)
-            }
-            _ => (None, None),
-        },
-        Input::Storage(StorageCompletion::Read { result: Ok(siblings), .. }) => (None, Some(siblings)),
-        Input::Storage(StorageCompletion::Applied { result: Ok(Ok(change)), .. }) => {
-            (None, Some(&change.siblings))
-        }
-        _ => (None, None),
-    }
-}
+/// The maximum number of stored values whose hashes the writer remembers.
+const STORED_VALUES_MAX: usize = 100_000;
 
 /// Uses the first bytes of a hash as its hash.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,34 +39,60 @@ impl Hasher for PrefixHasher {
 pub struct WrittenValues {
     hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
     bytes: usize,
+    /// The hashes of those values that were read from the store, by their [identity](Self::identity). With them, the
+    /// writer need not read a value again for each get.
+    stored: HashMap<u64, u128, BuildHasherDefault<PrefixHasher>>,
+    scratch: CanonicalBytes,
 }
 
 impl WrittenValues {
-    /// Replaces the `values` in `plain` that the segment already contains by their hashes. The result is appended to
-    /// `content`: for each value, the length of the bytes before it, these bytes, twice the length of the value (plus 1
-    /// for a hash), and the value or its hash. The rest has no length.
-    pub fn replace(&mut self, plain: &[u8], values: &[Range<usize>], content: &mut Vec<u8>) {
+    /// Appends `message` to `content`, with hashes instead of those values that the segment already contains. For each
+    /// value it writes the length of the bytes before it, these bytes, twice the length of the value (plus 1 for a
+    /// hash), and the value or its hash. The rest has no length.
+    pub fn replace(&mut self, message: &SplitMessage, content: &mut Vec<u8>) {
         let mut from = 0;
-        encode_varint(values.len() as u64, content);
-        for range in values {
-            let value = &plain[range.clone()];
-            let hash = xxh3_128(value);
-            let is_known = self.hashes.contains(&hash);
-            encode_varint((range.start - from) as u64, content);
-            content.extend_from_slice(&plain[from..range.start]);
-            encode_varint((value.len() as u64) << 1 | u64::from(is_known), content);
-            if is_known {
-                content.extend_from_slice(&hash.to_le_bytes());
-            } else {
-                content.extend_from_slice(value);
-                if self.bytes + value.len() <= VALUES_BYTES_MAX {
-                    self.bytes += value.len();
-                    self.hashes.insert(hash);
-                }
+        encode_varint(message.values().len() as u64, content);
+        for value @ LargeValue { position, data, .. } in message.values() {
+            let hash = self.add(value);
+            encode_varint((position - from) as u64, content);
+            content.extend_from_slice(&message.bytes[from..*position]);
+            encode_varint((data.len() as u64) << 1 | u64::from(hash.is_some()), content);
+            match hash {
+                Some(hash) => content.extend_from_slice(&hash.to_le_bytes()),
+                None => content.extend_from_slice(data),
             }
-            from = range.end;
+            from = *position;
         }
-        content.extend_from_slice(&plain[from..]);
+        content.extend_from_slice(&message.bytes[from..]);
+    }
+
+    /// Returns the hash of `value` if the segment already contains the value. Otherwise, the caller must write it.
+    fn add(&mut self, value: &LargeValue) -> Option<u128> {
+        let identity = self.identity(value);
+        if let Some(hash) = identity.and_then(|identity| self.stored.get(&identity)) {
+            return Some(*hash);
+        }
+        let hash = xxh3_128(&value.data);
+        if !self.hashes.contains(&hash) {
+            if self.bytes + value.data.len() <= VALUES_BYTES_MAX {
+                self.bytes += value.data.len();
+                self.hashes.insert(hash);
+            }
+            return None;
+        }
+        if self.stored.len() >= STORED_VALUES_MAX {
+            self.stored.clear();
+        }
+        self.stored.extend(identity.map(|identity| (identity, hash)));
+        Some(hash)
+    }
+
+    /// Identifies a stored value by its dot and its place in memory. The dot would suffice, because a version never
+    /// changes. But a recording should also show a bug that gives two values the same dot.
+    fn identity(&mut self, LargeValue { data, stored_as, .. }: &LargeValue) -> Option<u64> {
+        self.scratch.clear();
+        (stored_as.as_ref()?, data.as_ptr().addr(), data.len()).hash(&mut self.scratch);
+        Some(xxh3_64(self.scratch.as_slice()))
     }
 }
 

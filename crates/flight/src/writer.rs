@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use cartwheel_core::time::Now;
 
 use crate::entry::{BootStart, Entries, Head, Origin};
-use crate::format::{self, MAGIC};
+use crate::format::{self, FrameEncoder, MAGIC};
 use crate::recorder::{BATCH_BYTES, Gauges, Limits};
 use crate::repeated_values::WrittenValues;
 use crate::ring::Ring;
@@ -31,7 +31,7 @@ pub(crate) struct Writer {
     /// The large values in the current segment.
     values: WrittenValues,
     content: Vec<u8>,
-    frame: Vec<u8>,
+    encoder: FrameEncoder,
     gauges: Arc<Gauges>,
 }
 
@@ -56,7 +56,7 @@ impl Writer {
             next: 0,
             values: WrittenValues::default(),
             content: Vec::new(),
-            frame: Vec::new(),
+            encoder: FrameEncoder::default(),
             gauges,
         };
         writer.write_head()?;
@@ -90,13 +90,14 @@ impl Writer {
             self.next = batch.first;
             self.begin_segment(began)?;
         }
-        let (mut content, mut frame) = (std::mem::take(&mut self.content), std::mem::take(&mut self.frame));
+        let (mut content, mut encoder) =
+            (std::mem::take(&mut self.content), std::mem::take(&mut self.encoder));
         batch.write(self.head.since, &mut self.values, &mut content);
-        self.write(format::frame_in(&mut frame, &content))?;
+        self.write(encoder.frame(&content))?;
         // A single large input may have made the buffers large. Then the writer frees them.
-        if content.len() <= 4 * BATCH_BYTES {
+        if content.len() <= 2 * BATCH_BYTES {
             content.clear();
-            (self.content, self.frame) = (content, frame);
+            (self.content, self.encoder) = (content, encoder);
         }
         self.next += batch.count;
         self.gauges.recorded.fetch_add(batch.count, Ordering::Relaxed);

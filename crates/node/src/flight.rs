@@ -61,7 +61,7 @@ impl Flight {
         Self { recorder, has_logged_drops, has_logged_failure }
     }
 
-    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<Bytes>) {
+    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
         if let Some(recorder) = &mut self.recorder {
             recorder.record_input(now, input, bytes);
         }

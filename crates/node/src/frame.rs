@@ -82,11 +82,12 @@ pub(crate) struct FrameReader<R> {
     io: R,
     buffer: BytesMut,
     payload_max: usize,
+    has_received: bool,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn new(io: R, payload_max: usize) -> Self {
-        Self { io, buffer: BytesMut::new(), payload_max }
+        Self { io, buffer: BytesMut::new(), payload_max, has_received: false }
     }
 
     pub fn set_payload_max(&mut self, payload_max: usize) {
@@ -106,7 +107,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if self.io.read_buf(&mut self.buffer).await? == 0 {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::Truncated) };
             }
+            self.has_received = true;
         }
+    }
+
+    /// Returns whether [`next`](Self::next) has read from the connection since the last call of this function.
+    pub fn take_has_received(&mut self) -> bool {
+        std::mem::take(&mut self.has_received)
     }
 
     /// Reads exactly `N` bytes that are not part of a frame. This is cancel-safe.

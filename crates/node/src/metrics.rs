@@ -7,7 +7,7 @@ mod collector;
 mod machine;
 mod riak;
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use cartwheel_core::coverage::CoverageError;
@@ -77,6 +77,18 @@ pub(crate) struct Metrics {
     pb_connects: Counter,
     pb_connections: Gauge,
     riak: Mutex<Requests>,
+    /// The series for successful requests of each [`Operation`]. They are looked up in their families only once.
+    successes: [SuccessSeries; OPERATIONS],
+}
+
+const OPERATIONS: usize = Operation::List as usize + 1;
+
+/// Each series is created for its first value, so that the metrics have no series that are never used.
+#[derive(Debug, Default)]
+struct SuccessSeries {
+    ok: OnceLock<Counter>,
+    durations: OnceLock<Histogram>,
+    value_bytes: OnceLock<Histogram>,
 }
 
 /// Creates a histogram whose buckets go from half a millisecond to 16 seconds.
@@ -101,6 +113,7 @@ impl Metrics {
             pb_connects: Counter::default(),
             pb_connections: Gauge::default(),
             riak: Mutex::default(),
+            successes: Default::default(),
         };
         let registry = &mut metrics.registry;
         registry.register(
@@ -157,10 +170,15 @@ impl Metrics {
         duration: Duration,
     ) {
         let labels = [("operation", operation.name())];
-        self.count(operation, outcome(operation, result));
+        let series = &self.successes[operation as usize];
+        match outcome(operation, result) {
+            "ok" => _ = series.ok.get_or_init(|| self.counter(operation, "ok")).inc(),
+            outcome => _ = self.counter(operation, outcome).inc(),
+        }
         match result {
             Ok(answer) => {
-                self.durations.get_or_create(&labels).observe(duration.as_secs_f64());
+                let durations = series.durations.get_or_init(|| self.durations.get_or_create_owned(&labels));
+                durations.observe(duration.as_secs_f64());
                 let versions = answer.siblings.versions().len();
                 if operation == Operation::Get && answer.siblings.is_found() {
                     self.siblings.observe(versions as f64);
@@ -168,7 +186,9 @@ impl Metrics {
                 let bytes =
                     written.unwrap_or_else(|| usize::try_from(answer.siblings.value_bytes()).unwrap_or(0));
                 if operation != Operation::Delete {
-                    self.value_bytes.get_or_create(&labels).observe(bytes as f64);
+                    let sizes =
+                        series.value_bytes.get_or_init(|| self.value_bytes.get_or_create_owned(&labels));
+                    sizes.observe(bytes as f64);
                 }
                 self.riak().record(operation, duration, versions as u64, bytes as u64);
             }
@@ -185,13 +205,13 @@ impl Metrics {
         }
     }
 
-    fn count(&self, operation: Operation, outcome: &'static str) {
-        self.requests.get_or_create(&[("operation", operation.name()), ("outcome", outcome)]).inc();
+    fn counter(&self, operation: Operation, outcome: &'static str) -> Counter {
+        self.requests.get_or_create_owned(&[("operation", operation.name()), ("outcome", outcome)])
     }
 
     #[cfg(test)]
     pub fn requests_with(&self, operation: Operation, outcome: &'static str) -> u64 {
-        self.requests.get_or_create(&[("operation", operation.name()), ("outcome", outcome)]).get()
+        self.counter(operation, outcome).get()
     }
 
     pub fn listing(&self) -> ListingMetrics {
@@ -253,7 +273,7 @@ impl RunningRequest<'_> {
 impl Drop for RunningRequest<'_> {
     fn drop(&mut self) {
         if !self.is_finished {
-            self.metrics.count(self.operation, "client_gone");
+            self.metrics.counter(self.operation, "client_gone").inc();
         }
     }
 }

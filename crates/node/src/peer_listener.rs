@@ -134,7 +134,8 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
         };
         match cartwheel_wire::decode_message(payload.clone()) {
             Ok(message) => {
-                if let Some(connected) = connected {
+                // The messages of one read have arrived at the same time.
+                if let Some(connected) = connected.filter(|_| reader.take_has_received()) {
                     connected.record_message();
                 }
                 // If the cluster now knows the node, make room for another unknown node.

@@ -39,13 +39,32 @@ impl Clock {
             wall: WallTime(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)),
         }
     }
+}
 
-    /// If `at` is `None`, the future never completes.
-    pub async fn sleep_until(&self, at: Option<Instant>) {
-        match at {
-            Some(at) => tokio::time::sleep_until(self.epoch + at.since(Instant::default())).await,
+/// A timer whose time changes often. Setting a timer can take a system call, so it is only set again for an earlier time.
+pub(crate) struct Alarm {
+    clock: Clock,
+    timer: Option<(Instant, Pin<Box<tokio::time::Sleep>>)>,
+}
+
+impl Alarm {
+    pub fn new(clock: Clock) -> Self {
+        Self { clock, timer: None }
+    }
+
+    /// Waits until `at`, or until the earlier time of a call that was cancelled. `None`: the caller needs no wake-up.
+    pub async fn ring_by(&mut self, at: Option<Instant>) {
+        if let Some(at) = at
+            && self.timer.as_ref().is_none_or(|(set, _)| at < *set)
+        {
+            let deadline = self.clock.epoch + at.since(Instant::default());
+            self.timer = Some((at, Box::pin(tokio::time::sleep_until(deadline))));
+        }
+        match &mut self.timer {
+            Some((_, timer)) => timer.await,
             None => std::future::pending().await,
         }
+        self.timer = None;
     }
 }
 

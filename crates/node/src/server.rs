@@ -5,7 +5,7 @@ mod admin;
 mod listings;
 mod types;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::membership::{Bucket, Metadata, NotReadyReason};
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
-use cartwheel_core::storage::{StorageCompletion, StorageOp};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Node, Outbox, Output};
 use cartwheel_riak::props::{Owner, OwnerProps};
@@ -30,7 +30,7 @@ use crate::peers::Peers;
 use crate::planted_bugs::PlantedBug;
 use crate::rejections::RejectionReport;
 use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, PreflistItem, Report};
-use crate::runtime::Clock;
+use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
 use crate::stop::StopSignal;
 use crate::types::TypeReport;
@@ -40,6 +40,8 @@ pub(crate) use listings::{ListingRequest, PartSender};
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
 const BATCH_MAX: usize = 256;
+/// A node that serves a single client gets at most this many inputs in a round.
+const QUIET_ROUND_MAX: usize = 2;
 /// The maximum number of peer messages that wait in the channel. When it is full, the tasks that read from peers wait.
 pub(crate) const MESSAGES_MAX: usize = 4096;
 /// The maximum time that a stopping node waits for its running requests and storage operations.
@@ -80,7 +82,7 @@ pub(crate) struct Inputs {
     pub peer: mpsc::Receiver<PeerInput>,
     /// This channel is unbounded, because the store must never wait for the server task while the server task waits for
     /// the store. The core's `storage_inflight_max` limits the number of completions in it.
-    pub completions: mpsc::UnboundedReceiver<StorageCompletion>,
+    pub completions: mpsc::UnboundedReceiver<Vec<StorageCompletion>>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
 }
@@ -112,6 +114,10 @@ pub(crate) struct Server {
     pub admin_calls: BTreeMap<CallId, AdminCall>,
     pub listings: BTreeMap<CallId, PartSender>,
     pub next_call: u64,
+    /// The requests of the current round. The store gets them together when the round ends.
+    pub storage_requests: Vec<StorageRequest>,
+    /// The results of reads that needed no thread of the store. The core gets them after the input that caused them.
+    pub cached_reads: VecDeque<StorageCompletion>,
     pub stop_reason: Option<StopReason>,
     pub has_logged_ready: bool,
     pub planted_bug: Option<PlantedBug>,
@@ -125,30 +131,38 @@ impl Server {
         self.execute_outputs();
         // The store's first completion reports how much data it has. It must be the first input, because the core
         // compares the messages of peers with it.
-        if let Ok(completion) = inputs.completions.try_recv() {
+        for completion in inputs.completions.try_recv().unwrap_or_default() {
             self.input(Input::Storage(completion));
         }
         let mut drained_by = None;
+        let (mut client_calls, mut peer_inputs, mut completions) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut alarm, mut was_busy) = (Alarm::new(self.clock), false);
         loop {
             self.now = self.clock.now();
             self.fire_if_due();
+            if !self.storage_requests.is_empty() {
+                self.store.submit_all(self.storage_requests.drain(..));
+            }
             self.log_when_ready();
             self.flight.flush_if_due(self.now.monotonic, || self.store.free_min());
             if drained_by.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
             }
             let wake = [self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
-            let (mut client_calls, mut peer_inputs, mut completions) = (Vec::new(), Vec::new(), Vec::new());
             let mut node_request = None;
             tokio::select! {
                 _ = inputs.completions.recv_many(&mut completions, BATCH_MAX) => {}
                 _ = inputs.peer.recv_many(&mut peer_inputs, BATCH_MAX), if is_open(&inputs.peer) => {}
                 _ = inputs.client_calls.recv_many(&mut client_calls, BATCH_MAX), if is_open(&inputs.client_calls) => {}
                 Some(request) = inputs.requests.recv() => node_request = Some(request),
-                () = self.clock.sleep_until(wake) => {}
+                () = alarm.ring_by(wake) => {}
                 () = inputs.stop.wait(), if drained_by.is_none() => {
                     drained_by = Some(self.clock.now().monotonic + DRAIN_MAX);
                 }
+            }
+            if was_busy {
+                // The other tasks read what has arrived meanwhile. A larger round needs fewer system calls for each request.
+                tokio::task::yield_now().await;
             }
             self.now = self.clock.now();
             if let Some(request) = node_request {
@@ -157,13 +171,15 @@ impl Server {
             take_queued(&mut completions, || inputs.completions.try_recv().ok());
             take_queued(&mut peer_inputs, || inputs.peer.try_recv().ok());
             take_queued(&mut client_calls, || inputs.client_calls.try_recv().ok());
-            let failed = completions.contains(&StorageCompletion::SyncFailed);
-            completions.into_iter().for_each(|completion| self.input(Input::Storage(completion)));
+            was_busy = client_calls.len() + peer_inputs.len() + completions.len() > QUIET_ROUND_MAX
+                || self.calls.len() > 1;
+            let failed = completions.iter().flatten().any(|it| *it == StorageCompletion::SyncFailed);
+            completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
             if failed {
                 return Err(StopReason::StoreFailed);
             }
-            peer_inputs.into_iter().for_each(|input| self.on_peer_input(input));
-            client_calls.into_iter().for_each(|client_call| self.on_client_call(client_call));
+            peer_inputs.drain(..).for_each(|input| self.on_peer_input(input));
+            client_calls.drain(..).for_each(|client_call| self.on_client_call(client_call));
             if let Some(reason) = self.stop_reason {
                 return Err(reason);
             }
@@ -193,7 +209,7 @@ impl Server {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
             PeerInput::Message { from, message, bytes } => {
-                self.input_from(Input::Peer { from, message }, bytes);
+                self.input_from(Input::Peer { from, message }, bytes.as_ref());
             }
             PeerInput::Contested { node } => self.peers.send(node, Message::Liveness(LivenessMessage::Ping)),
         }
@@ -233,7 +249,14 @@ impl Server {
     }
 
     /// `bytes` is the encoded message if a peer sent the input.
-    fn input_from(&mut self, input: Input, bytes: Option<Bytes>) {
+    fn input_from(&mut self, input: Input, bytes: Option<&Bytes>) {
+        self.handle(input, bytes);
+        while let Some(completion) = self.cached_reads.pop_front() {
+            self.handle(Input::Storage(completion), None);
+        }
+    }
+
+    fn handle(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.flight.record_input(self.now, &input, bytes);
         self.node.handle(self.now, input, &mut self.out);
         self.flight.record_outputs(self.out.outputs(), self.node.next_timeout());
@@ -259,7 +282,10 @@ impl Server {
                         self.peers.on_cluster_saved(cluster);
                     }
                     self.counters.count_storage(&request.op, self.now.monotonic);
-                    self.store.submit(request);
+                    match self.store.read_cached(&request) {
+                        Some(completion) => self.cached_reads.push_back(completion),
+                        None => self.storage_requests.push(request),
+                    }
                 }
                 Output::Event(event) => self.on_event(&event),
                 Output::StartOver { seen, number } => {

@@ -1,4 +1,4 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -291,7 +291,7 @@ impl From<OpenError> for StartError {
 /// Opens the store on a thread of its own, because a large or damaged store takes minutes.
 async fn open_in_background(
     settings: Settings,
-    completion_sender: mpsc::UnboundedSender<StorageCompletion>,
+    completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let storage_failures = Arc::clone(&settings.storage_failures);
     let opened = runtime::blocking(move || open(&settings, completion_sender)).await;
@@ -304,7 +304,7 @@ async fn open_in_background(
 
 fn open(
     settings: &Settings,
-    completion_sender: mpsc::UnboundedSender<StorageCompletion>,
+    completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
     let indexing = Indexing { version: index::INDEXER_VERSION, indexer: index::entries };
@@ -323,9 +323,7 @@ fn open(
         cluster: cluster.map(Arc::new),
         seed: runtime::random(),
     };
-    let on_completions = move |completions: Vec<StorageCompletion>| {
-        completions.into_iter().for_each(|completion| drop(completion_sender.send(completion)));
-    };
+    let on_completions = move |completions| drop(completion_sender.send(completions));
     let store = runtime::start_store(opened, settings.file.partitions, on_completions);
     Ok((boot, store.map_err(StartError::Threads)?))
 }
@@ -385,6 +383,8 @@ fn server(
         listings: BTreeMap::new(),
         calls: BTreeMap::new(),
         next_call: 0,
+        storage_requests: Vec::new(),
+        cached_reads: VecDeque::new(),
         stop_reason: None,
         has_logged_ready: false,
         planted_bug: settings.planted_bug,

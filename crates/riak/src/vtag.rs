@@ -2,15 +2,12 @@
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Siblings};
-use xxhash_rust::xxh3::{Xxh3, xxh3_128};
+use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the tag of a version. It is the same on every node and never changes, because it is computed from the version's dot.
 pub fn of_version(dot: Dot) -> String {
-    let mut hasher = Xxh3::new();
-    for word in [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter] {
-        hasher.update(&word.to_le_bytes());
-    }
-    base62(hasher.digest128())
+    let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
+    base62(xxh3_128(words.map(u64::to_le_bytes).as_flattened()))
 }
 
 pub fn of_siblings(siblings: &Siblings) -> String {
@@ -25,14 +22,19 @@ pub fn key_for(request: RequestId) -> String {
 
 pub(crate) fn base62(mut number: u128) -> String {
     const DIGITS: &[u8; 62] = b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
-    let mut digits = Vec::new();
-    loop {
-        digits.push(char::from(DIGITS[usize::try_from(number % 62).unwrap_or(0)]));
-        number /= 62;
-        if number == 0 {
-            return digits.into_iter().rev().collect();
+    // A division of 128 bits is slow. So each one splits off ten digits, which fit into 64 bits.
+    const TEN_DIGITS: u128 = 62_u128.pow(10);
+    let mut digits = [b'0'; 30];
+    for group in digits.rchunks_mut(10) {
+        let mut rest = (number % TEN_DIGITS) as u64;
+        number /= TEN_DIGITS;
+        for digit in group.iter_mut().rev() {
+            *digit = DIGITS[(rest % 62) as usize];
+            rest /= 62;
         }
     }
+    let zeros = digits[..digits.len() - 1].iter().take_while(|digit| **digit == b'0').count();
+    String::from_utf8_lossy(&digits[zeros..]).into_owned()
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 
 mod batch;
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
@@ -43,8 +44,8 @@ pub struct Committer {
     completions: Completions,
     /// The last commit, if its sync is still due.
     unsynced: Option<UnsyncedCommit>,
-    /// An update from the queue for which the last batch had no space. It must be the first one of the next batch.
-    postponed: Option<QueuedUpdate>,
+    /// Updates that were taken from the queue, and are in no batch yet.
+    pending: VecDeque<QueuedUpdate>,
 }
 
 struct UnsyncedCommit {
@@ -57,25 +58,26 @@ struct UnsyncedCommit {
 
 impl Committer {
     pub fn new(engine: Arc<Engine>, completions: Completions) -> Self {
-        Self { engine, completions, unsynced: None, postponed: None }
+        Self { engine, completions, unsynced: None, pending: VecDeque::new() }
     }
 
-    /// Returns the update that the next [`commit`](Self::commit) must begin with. `None`: it begins with the next one in
-    /// the queue.
-    pub fn take_postponed(&mut self) -> Option<QueuedUpdate> {
-        self.postponed.take()
+    /// Returns true if updates are left over from the last [`commit`](Self::commit).
+    pub fn has_pending(&self) -> bool {
+        !self.pending.is_empty()
     }
 
-    /// Commits a batch of `first` and the updates behind it in the queue. The next call must be
-    /// [`sync_if_due`](Self::sync_if_due).
-    pub fn commit(&mut self, first: QueuedUpdate, queue: &Receiver<QueuedUpdate>) {
+    /// Commits one batch. It takes the updates that are left over first, then `received`, then those in the queue. The
+    /// next call must be [`sync_if_due`](Self::sync_if_due).
+    pub fn commit(&mut self, received: Vec<QueuedUpdate>, queue: &Receiver<Vec<QueuedUpdate>>) {
         assert!(self.unsynced.is_none(), "a batch is synced before the next one is read");
+        self.pending.extend(received);
         if self.engine.is_fenced() {
-            return self.refuse(&[first]);
+            let updates = Vec::from(std::mem::take(&mut self.pending));
+            return self.refuse(&updates);
         }
         let engine = Arc::clone(&self.engine);
         let mut batch = Batch::new(&engine);
-        let (updates, mut applied) = self.fill(&mut batch, first, queue);
+        let (updates, mut applied) = self.fill(&mut batch, queue);
         if batch.has_changes() {
             match self.engine.db.allowed_updates() {
                 AllowedUpdates::Everything => {}
@@ -106,25 +108,27 @@ impl Committer {
         (self.completions)(applied);
     }
 
-    /// Applies `first` and the updates behind it in the queue to `batch`, until the batch is full. Returns these updates
-    /// and their completions.
+    /// Applies the next updates to `batch`, until the batch is full. Returns these updates and their completions.
     fn fill(
         &mut self,
         batch: &mut Batch<'_>,
-        first: QueuedUpdate,
-        queue: &Receiver<QueuedUpdate>,
+        queue: &Receiver<Vec<QueuedUpdate>>,
     ) -> (Vec<QueuedUpdate>, Vec<StorageCompletion>) {
-        let (mut updates, mut applied, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, Some(first));
-        while let Some(queued) = next {
-            if batch.record_bytes() >= BATCH_BYTES_MAX as u64 && !batch.contains(&queued.key) {
-                self.postponed = Some(queued);
-                break;
+        self.pending.extend(queue.try_iter().flatten());
+        let expected = self.pending.len().min(BATCH_UPDATES_MAX);
+        let (mut updates, mut applied, mut bytes) =
+            (Vec::with_capacity(expected), Vec::with_capacity(expected), 0);
+        while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {
+            if self.pending.is_empty() {
+                self.pending.extend(queue.try_iter().flatten());
             }
+            let has_room = batch.record_bytes() < BATCH_BYTES_MAX as u64;
+            let Some(queued) = self.pending.pop_front_if(|next| has_room || batch.contains(&next.key)) else {
+                break;
+            };
             bytes += queued.update.value_bytes();
             applied.push(queued.apply(batch));
             updates.push(queued);
-            let is_full = updates.len() >= BATCH_UPDATES_MAX || bytes >= BATCH_BYTES_MAX as u64;
-            next = if is_full { None } else { queue.try_recv().ok() };
         }
         (updates, applied)
     }

@@ -31,13 +31,16 @@ pub enum AllowedUpdates {
 pub struct DiskSpace {
     dir: PathBuf,
     reserve: AtomicU64,
+    /// The size of the disk, as of the last check of its free space.
+    disk_bytes: AtomicU64,
     shortage: Mutex<Shortage>,
 }
 
 impl DiskSpace {
     /// Creates the check for the disk of `dir`, without a reserve.
     pub fn new(dir: PathBuf) -> Self {
-        Self { dir, reserve: AtomicU64::new(0), shortage: Mutex::default() }
+        let disk_bytes = AtomicU64::new(measure(&dir).map_or(u64::MAX, |disk| disk.total));
+        Self { dir, reserve: AtomicU64::new(0), disk_bytes, shortage: Mutex::default() }
     }
 
     pub fn keep_free(&self, bytes: u64) {
@@ -57,7 +60,7 @@ impl DiskSpace {
 
     /// Returns the size of the disk, or `u64::MAX` if the operating system does not report it.
     pub fn disk_bytes(&self) -> u64 {
-        rustix::fs::statvfs(&self.dir).map_or(u64::MAX, |disk| disk.f_blocks.saturating_mul(disk.f_frsize))
+        self.disk_bytes.load(Ordering::Relaxed)
     }
 
     /// Returns the updates for which there is enough free space. The store still has to write `pending_bytes` for data
@@ -65,7 +68,11 @@ impl DiskSpace {
     /// write to a full disk fails.
     pub fn allowed_updates(&self, pending_bytes: u64) -> AllowedUpdates {
         let reserve = self.reserve();
-        let Some(free) = free(&self.dir).filter(|_| reserve > 0) else { return AllowedUpdates::Everything };
+        let Some(DiskUsage { total, free }) = measure(&self.dir) else { return AllowedUpdates::Everything };
+        self.disk_bytes.store(total, Ordering::Relaxed);
+        if reserve == 0 {
+            return AllowedUpdates::Everything;
+        }
         let is_short = free < reserve.saturating_add(pending_bytes);
         let dir = self.dir.display();
         match lock(&self.shortage).note(is_short, Instant::now()) {
@@ -108,12 +115,19 @@ impl Shortage {
 /// Returns true if the disk of `path` has less than `bytes` free, and false if the operating system does not report the
 /// free space.
 pub fn has_less_than(bytes: u64, path: &Path) -> bool {
-    bytes > 0 && free(path).is_some_and(|free| free < bytes)
+    bytes > 0 && measure(path).is_some_and(|disk| disk.free < bytes)
 }
 
-fn free(path: &Path) -> Option<u64> {
+/// The size of a disk and its free space, in bytes.
+struct DiskUsage {
+    total: u64,
+    free: u64,
+}
+
+fn measure(path: &Path) -> Option<DiskUsage> {
     let disk = rustix::fs::statvfs(path).ok()?;
-    Some(disk.f_bavail.saturating_mul(disk.f_frsize))
+    let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
+    Some(DiskUsage { total: bytes(disk.f_blocks), free: bytes(disk.f_bavail) })
 }
 
 #[cfg(test)]

@@ -55,7 +55,7 @@ impl Inspector {
 }
 
 struct Queues {
-    updates: Sender<QueuedUpdate>,
+    updates: Sender<Vec<QueuedUpdate>>,
     reads: Sender<StorageRequest>,
     /// Background work (scans and hash trees), which can take long and must not delay reads.
     scans: Sender<StorageRequest>,
@@ -134,35 +134,46 @@ impl StoreHandle {
         (Self { queues, pool: WorkerPool::Threads(Vec::new()), completions, engine, boot }, states)
     }
 
-    /// Queues a request. If it reads a cached record, it is completed at once instead. This function never blocks. The
-    /// core limits the number of queued requests.
-    pub fn submit(&self, StorageRequest { ticket, op }: StorageRequest) {
-        if let StorageOp::Read { key } = &op
-            && let Some(record) = self.engine.recent(key)
-        {
-            return (self.completions)(vec![StorageCompletion::Read { ticket, result: Ok(record.siblings) }]);
-        }
+    /// Returns the completion of `request` if it reads a cached record. The request then need not be submitted.
+    pub fn read_cached(&self, StorageRequest { ticket, op }: &StorageRequest) -> Option<StorageCompletion> {
+        let StorageOp::Read { key } = op else { return None };
+        Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.recent(key)?.siblings) })
+    }
+
+    /// Queues a request. This function never blocks. The core limits the number of queued requests.
+    pub fn submit(&self, request: StorageRequest) {
+        self.submit_all([request]);
+    }
+
+    /// Queues requests. The committer gets all their updates at once, so that they can share one sync.
+    pub fn submit_all(&self, requests: impl IntoIterator<Item = StorageRequest>) {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };
-        let failed = match op {
-            StorageOp::Apply { key, update } => {
-                let sent = queues.updates.send(QueuedUpdate { ticket, key, update });
-                sent.err().map(|_| failed_update(ticket))
+        let requests = requests.into_iter();
+        let (mut updates, mut failed) = (Vec::with_capacity(requests.size_hint().0), Vec::new());
+        for StorageRequest { ticket, op } in requests {
+            let queue = match op {
+                StorageOp::Apply { key, update } => {
+                    updates.push(QueuedUpdate { ticket, key, update });
+                    continue;
+                }
+                StorageOp::Read { .. } => &queues.reads,
+                StorageOp::Scan { .. } => &queues.listings,
+                StorageOp::SaveCluster { .. } => &queues.saves,
+                _ => &queues.scans,
+            };
+            // A worker leaves its queue only when it panics. It has fenced the engine then, so the request fails.
+            if let Err(SendError(request)) = queue.send(StorageRequest { ticket, op }) {
+                failed.push(reader::execute(&self.engine, request));
             }
-            op => {
-                let queue = match op {
-                    StorageOp::Read { .. } => &queues.reads,
-                    StorageOp::Scan { .. } => &queues.listings,
-                    StorageOp::SaveCluster { .. } => &queues.saves,
-                    _ => &queues.scans,
-                };
-                // A worker leaves its queue only when it panics. It has fenced the engine then, so the request fails.
-                let sent = queue.send(StorageRequest { ticket, op });
-                sent.err().map(|SendError(request)| reader::execute(&self.engine, request))
-            }
-        };
-        if let Some(failed) = failed {
-            (self.completions)(vec![failed]);
+        }
+        if !updates.is_empty()
+            && let Err(SendError(updates)) = queues.updates.send(updates)
+        {
+            failed.extend(updates.iter().map(|update| failed_update(update.ticket)));
+        }
+        if !failed.is_empty() {
+            (self.completions)(failed);
         }
         if let WorkerPool::Stepped(_, wake) = &self.pool {
             wake();

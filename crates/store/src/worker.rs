@@ -19,7 +19,7 @@ use crate::sync::lock;
 const TREE_RECORDS_PER_STEP: usize = 1_024;
 
 pub enum Job {
-    Commit(Committer, Receiver<QueuedUpdate>),
+    Commit(Committer, Receiver<Vec<QueuedUpdate>>),
     Read(Receiver<StorageRequest>),
     /// Executes the requests of background work, and builds the hash trees that some of these requests need.
     Scan(TreeBuilder, Receiver<StorageRequest>),
@@ -55,11 +55,11 @@ impl WorkerState {
                 if committer.sync_if_due() {
                     return Step::Done;
                 }
-                if let Some(first) = committer.take_postponed() {
-                    committer.commit(first, updates);
+                if committer.has_pending() {
+                    committer.commit(Vec::new(), updates);
                     return Step::Done;
                 }
-                Step::run(updates, when_idle, |first| committer.commit(first, updates))
+                Step::run(updates, when_idle, |received| committer.commit(received, updates))
             }
             Job::Read(requests) => Step::run(requests, when_idle, |first| {
                 reader::execute_batch(engine, completions, first, requests);

@@ -304,9 +304,11 @@ impl<S, T: Wire<S>, const MAX: usize> Wire<BoundedList<S, MAX>> for Vec<T> {
 
 impl From<&Key> for schema::Key {
     fn from(key: &Key) -> Self {
-        let copy = Bytes::copy_from_slice;
-        let bucket_type = (key.bucket_type() != Key::DEFAULT_TYPE).then(|| copy(key.bucket_type()));
-        Self { bucket_type, bucket: copy(key.bucket()), key: copy(key.key()) }
+        let bucket_type = (key.bucket_type() != Key::DEFAULT_TYPE).then(|| key.bucket_type());
+        // One buffer for all names takes fewer allocations.
+        let mut names = Bytes::from([bucket_type.unwrap_or_default(), key.bucket(), key.key()].concat());
+        let bucket_type = bucket_type.map(|name| names.split_to(name.len()));
+        Self { bucket_type, bucket: names.split_to(key.bucket().len()), key: names }
     }
 }
 

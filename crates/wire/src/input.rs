@@ -3,27 +3,107 @@
 //! limited.
 
 use bytes::Bytes;
-use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::replica::WriteContent;
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::version::{Siblings, Value};
 use cartwheel_core::{Boot, Config, Input};
 use prost::Message as _;
+use prost::encoding::{fixed64, message, uint64};
 
 use crate::error::DecodeError;
-use crate::schema::{input, startup};
+use crate::schema::input::{ClientOp, ClientRequest, InputKind};
+use crate::schema::message::PutValue;
+use crate::schema::{input, startup, version};
+use crate::split_message::SplitMessage;
 
 pub fn encode_input(input: &Input) -> Vec<u8> {
-    input_message(input).encode_to_vec()
+    input::Input::from(input).encode_to_vec()
 }
 
-/// Converts an input to a protobuf message, which the caller can write into another one.
-pub fn input_message(input: &Input) -> impl prost::Message + use<> {
-    input::Input::from(input)
+/// Appends an input to `out`. If a peer has sent it, `message` can be the bytes from which it was decoded, so that it need
+/// not be encoded again.
+///
+/// The frequent inputs with values are written here field by field, with the numbers of [`input::Input`], so that the values
+/// are not copied.
+pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
+    match (input, message) {
+        (Input::Peer { from, message }, Some(encoded)) => out.put_field(2, |out| {
+            fixed64::encode(1, &from.0, &mut out.bytes);
+            out.put_field(2, |out| out.put_encoded(encoded, values_of(message)));
+        }),
+        (Input::Storage(StorageCompletion::Read { ticket, result: Ok(siblings) }), _) => {
+            out.put_field(3, |out| {
+                uint64::encode(1, &ticket.0, &mut out.bytes);
+                out.put_field(2, |out| put_siblings(out, siblings, Source::Store));
+            })
+        }
+        (Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }), _) => {
+            out.put_field(3, |out| {
+                uint64::encode(1, &ticket.0, &mut out.bytes);
+                out.put_field(3, |out| {
+                    out.put_field(1, |out| put_siblings(out, &change.siblings, Source::Update));
+                    change
+                        .dot
+                        .iter()
+                        .for_each(|dot| message::encode(2, &version::Dot::from(dot), &mut out.bytes));
+                    change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
+                });
+            })
+        }
+        _ => put_converted(out, input.into()),
+    }
 }
 
-/// Does the same as [`input_message`] for a peer's message. The message is encoded in `bytes`, as
-/// [`encode_message`](crate::encode_message) returns it, and this function does not decode it.
-pub fn peer_input_message(from: NodeId, bytes: Bytes) -> impl prost::Message {
-    let peer = input::UnreadPeer { from: from.0, message: Some(bytes) };
-    input::UnreadInput { peer: Some(peer) }
+/// Tells where the values of an input come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Store,
+    Update,
+}
+
+fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
+    for version in siblings.versions() {
+        let mut fields = version::Version::from(version);
+        let data = fields.value.take_if(|value| matches!(value, version::Value::Data(_)));
+        out.put_field(1, |out| {
+            fields.encode_raw(&mut out.bytes);
+            if let Some(version::Value::Data(data)) = data {
+                out.put_value(6, data, (source == Source::Store).then_some(version.dot));
+            }
+        });
+    }
+}
+
+fn put_converted(out: &mut SplitMessage, mut input: input::Input) {
+    let data = match &mut input.kind {
+        Some(InputKind::Client(ClientRequest { op: Some(ClientOp::Put(put)), .. })) => {
+            put.value.take_if(|value| matches!(value, PutValue::Data(_)))
+        }
+        _ => None,
+    };
+    input.encode_raw(&mut out.bytes);
+    if let Some(PutValue::Data(data)) = data {
+        // Protobuf merges a message that occurs twice. So the value completes the put that was written without it.
+        out.put_field(1, |out| out.put_field(7, |out| out.put_value(8, data, None)));
+    }
+}
+
+/// Returns the values of the messages that real nodes get most often.
+fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
+    let (value, versions) = match message {
+        Message::Replica(
+            ReplicaMessage::ReadReply { result: Ok(siblings), .. } | ReplicaMessage::Write { siblings, .. },
+        ) => (None, siblings.versions()),
+        Message::Forward(ForwardMessage::Request { value: WriteContent::Value(value), .. }) => {
+            (Some(value), &[][..])
+        }
+        _ => (None, &[][..]),
+    };
+    value.into_iter().chain(versions.iter().map(|version| &version.value)).filter_map(|value| match value {
+        Value::Data(data) => Some(data),
+        Value::Tombstone | Value::DataType(_) => None,
+    })
 }
 
 /// Decodes an input. Its values are slices of `bytes`.

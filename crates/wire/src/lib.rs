@@ -26,6 +26,7 @@ pub mod limits;
 mod message;
 mod record;
 mod schema;
+mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{decode_context, encode_context};
@@ -33,9 +34,9 @@ pub use datatype::{decode_data_type, encode_data_type};
 pub use error::{DecodeError, EncodeError};
 pub use index::{IndexKey, decode_index_key, index_key_fits, index_prefix};
 pub use input::{
-    decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, input_message,
-    peer_input_message,
+    decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, put_input,
 };
 pub use key::{decode_key, encode_key, key_fits};
 pub use message::{decode_message, encode_message, put_message};
 pub use record::{bytes_after_siblings, decode_record, encode_record, encode_record_after};
+pub use split_message::{LargeValue, LengthSlot, SplitMessage, write_padded_varint};

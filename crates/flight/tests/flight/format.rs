@@ -43,9 +43,9 @@ fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     let mut file = [MAGIC.as_slice(), &frame(&head.encode())].concat();
     let mut values = WrittenValues::default();
     for (pair, first) in inputs.chunks(2).zip((FIRST..).step_by(2)) {
-        let mut entries = Entries::new(first, 0);
+        let mut entries = Entries::new(first);
         for AnyRecordedInput(RecordedInput { now, input, digest }) in pair {
-            entries.add(*now, input, &cartwheel_wire::input_message(input));
+            entries.add(*now, input, None);
             digest.iter().for_each(|digest| entries.add_digest(*digest));
         }
         let mut content = Vec::new();

@@ -63,7 +63,7 @@ pub fn record_simulation(
                 Input::Peer { message, .. } => Some(cartwheel_wire::encode_message(message)),
                 _ => None,
             };
-            recorder.record_input(now, input, bytes);
+            recorder.record_input(now, input, bytes.as_ref());
             recorder.record_outputs(outputs, next);
             inputs += 1;
             if inputs % 100 == 0 {

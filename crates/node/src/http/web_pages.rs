@@ -21,8 +21,8 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
     if [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method) {
         return Ok(());
     }
-    let own_origin = own_origin(head, proof);
     for page in [ORIGIN, REFERER].iter().flat_map(|name| head.headers.get_all(name)) {
+        let own_origin = own_origin(head, proof);
         let page = String::from_utf8_lossy(page.as_bytes());
         let is_allowed =
             |origin: WebOrigin| own_origin.as_ref() == Some(&origin) || allowed_origins.contains(&origin);

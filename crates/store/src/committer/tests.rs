@@ -45,15 +45,15 @@ fn put(n: u64, value: &[u8]) -> Update {
 fn run_committer(opened: &OpenedStore, updates: Vec<(Key, Update)>) -> Vec<StorageCompletion> {
     let (queue, to_apply) = mpsc::channel();
     for (ticket, (key, update)) in (1..).map(Ticket).zip(updates) {
-        queue.send(QueuedUpdate { ticket, key, update }).expect("the other end is here");
+        queue.send(vec![QueuedUpdate { ticket, key, update }]).expect("the other end is here");
     }
     drop(queue);
     let seen = Arc::new(Mutex::new(Vec::new()));
     let sink = Arc::clone(&seen);
     let completions: Completions = Arc::new(move |new| sink.lock().expect("no panic").extend(new));
     let mut committer = Committer::new(Arc::clone(&opened.engine), completions);
-    while let Some(first) = committer.take_postponed().or_else(|| to_apply.recv().ok()) {
-        committer.commit(first, &to_apply);
+    while let Some(received) = committer.has_pending().then(Vec::new).or_else(|| to_apply.recv().ok()) {
+        committer.commit(received, &to_apply);
         committer.sync_if_due();
     }
     std::mem::take(&mut *seen.lock().expect("no panic"))

@@ -60,11 +60,6 @@ schema! {
         kind: oneof ConditionKind { NoneMatch(NoData) = 1, NotModified(Vector) = 2 },
     }
 
-    /// Has the same encoding as an [`Input`] from a peer, and holds the peer's message undecoded.
-    message UnreadInput { peer: Option<UnreadPeer> = 2 }
-
-    message UnreadPeer { from: fixed64 = 1, message: optional bytes = 2 }
-
     message Peer { from: fixed64 = 1, message: Option<Envelope> = 2 }
 
     message Completion {

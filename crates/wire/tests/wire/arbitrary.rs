@@ -110,7 +110,9 @@ fn context(g: &mut Gen) -> Context {
 fn value(g: &mut Gen) -> Value {
     match below(g, 4) {
         0 => Value::Tombstone,
-        1 | 2 => Value::Data(Bytes::from(any::<Vec<u8>>(g))),
+        1 => Value::Data(Bytes::from(any::<Vec<u8>>(g))),
+        // Large values take other ways through the flight recorder.
+        2 => Value::Data(Bytes::from(vec![any::<u8>(g); 250 + usize::from(any::<u8>(g) % 16)])),
         _ => Value::DataType(Arc::new(data_type(g))),
     }
 }

@@ -1,19 +1,63 @@
 //! Tests that decoding returns exactly what was encoded.
 
 use bytes::Bytes;
-use cartwheel_core::Key;
-use cartwheel_core::id::OpId;
+use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::version::{Context, Value};
+use cartwheel_core::replica::Change;
+use cartwheel_core::storage::{StorageCompletion, Ticket};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::{ClientOp, ClientRequest, Input, Key, WriteOptions};
 use cartwheel_wire::{
-    decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key, decode_message,
-    decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input, encode_key,
-    encode_message, encode_record,
+    SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
+    decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
+    encode_key, encode_message, encode_record, put_input,
 };
 use quickcheck::quickcheck;
 
 use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord};
 use crate::golden;
+
+/// Encodes `input` without its large values, and inserts them again.
+fn join_values(input: &Input, message: Option<&Bytes>) -> Bytes {
+    let mut split = SplitMessage::default();
+    put_input(&mut split, input, message);
+    let mut joined = split.bytes.clone();
+    for value in split.values().iter().rev() {
+        joined.splice(value.position..value.position, value.data.iter().copied());
+    }
+    assert_eq!(joined.len(), split.total_bytes());
+    joined.into()
+}
+
+#[test]
+fn the_large_values_of_frequent_inputs_are_not_copied() {
+    let value = Value::Data(vec![7; 10_000].into());
+    let version = Version {
+        dot: Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 }, counter: 1 },
+        past: VersionVector::EMPTY,
+        request: RequestId(1),
+        written_at: WallTime(1),
+        value: value.clone(),
+    };
+    let (siblings, ticket) = (Siblings::from_versions(vec![version]), Ticket(1));
+    let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };
+    let bytes = encode_message(&Message::Replica(reply));
+    let change = Change { siblings: siblings.clone(), dot: None, newly_owed: Vec::new() };
+    let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
+    let key = Key::new(b"carts", b"alice");
+    for input in [
+        Input::Peer { from: NodeId(2), message: decode_message(bytes.clone()).expect("what was encoded") },
+        Input::Storage(StorageCompletion::Read { ticket, result: Ok(siblings) }),
+        Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }),
+        Input::Client(ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None }),
+    ] {
+        let mut split = SplitMessage::default();
+        put_input(&mut split, &input, Some(&bytes));
+        assert!(split.bytes.len() < 200 && split.values().len() == 1, "{input:?}");
+        assert_eq!(decode_input(join_values(&input, Some(&bytes))), Ok(input));
+    }
+}
 
 quickcheck! {
     fn messages(message: AnyMessage) -> bool {
@@ -33,6 +77,19 @@ quickcheck! {
 
     fn inputs(input: AnyInput) -> bool {
         decode_input(encode_input(&input.0).into()).as_ref() == Ok(&input.0)
+    }
+
+    fn split_inputs(input: AnyInput) -> bool {
+        decode_input(join_values(&input.0, None)).as_ref() == Ok(&input.0)
+    }
+
+    /// The values of a message that a node has received are slices of its bytes. Those of other messages are not.
+    fn split_inputs_from_peers(message: AnyMessage) -> bool {
+        let bytes = encode_message(&message.0);
+        [decode_message(bytes.clone()).expect("what was encoded"), message.0].into_iter().all(|message| {
+            let input = Input::Peer { from: NodeId(7), message };
+            decode_input(join_values(&input, Some(&bytes))) == Ok(input)
+        })
     }
 
     fn boots(boot: AnyBoot) -> bool {

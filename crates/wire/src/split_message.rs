@@ -1,0 +1,115 @@
+//! Writes protobuf messages without copying their large values.
+
+use bytes::Bytes;
+use cartwheel_core::version::Dot;
+use prost::encoding::{WireType, encode_key, encode_varint};
+
+/// The size in bytes from which on a value is not copied.
+const VALUE_BYTES_MIN: usize = 256;
+/// The size of a length that is written after the bytes that it counts. It is a varint with leading zeros.
+const LENGTH_BYTES: usize = 5;
+
+/// Encoded protobuf from which the large values are left out. With each value inserted at its position, the bytes are an
+/// ordinary encoding: all lengths include the values.
+#[derive(Debug, Default)]
+pub struct SplitMessage {
+    pub bytes: Vec<u8>,
+    values: Vec<LargeValue>,
+    /// The size of all `values`.
+    value_bytes: usize,
+}
+
+#[derive(Debug)]
+pub struct LargeValue {
+    /// The value belongs before this byte of the [`SplitMessage`].
+    pub position: usize,
+    pub data: Bytes,
+    /// The version that has this value, if the value was read from the store.
+    pub stored_as: Option<Dot>,
+}
+
+/// The place of a length that is not known yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LengthSlot {
+    position: usize,
+    /// The size of the whole message up to the end of the length.
+    begin: usize,
+}
+
+impl SplitMessage {
+    pub fn with_capacity(bytes: usize, values: usize) -> Self {
+        Self { bytes: Vec::with_capacity(bytes), values: Vec::with_capacity(values), value_bytes: 0 }
+    }
+
+    /// Returns the size in bytes, including the values.
+    pub fn total_bytes(&self) -> usize {
+        self.bytes.len() + self.value_bytes
+    }
+
+    /// Returns the values in the order of their positions.
+    pub fn values(&self) -> &[LargeValue] {
+        &self.values
+    }
+
+    /// Appends room for a length, which [`fill_length`](Self::fill_length) writes.
+    pub fn reserve_length(&mut self) -> LengthSlot {
+        let position = self.bytes.len();
+        self.bytes.extend([0; LENGTH_BYTES]);
+        LengthSlot { position, begin: self.total_bytes() }
+    }
+
+    /// Writes the size of everything that was appended since `slot`.
+    pub fn fill_length(&mut self, LengthSlot { position, begin }: LengthSlot) {
+        let length = self.total_bytes() - begin;
+        write_padded_varint(&mut self.bytes[position..position + LENGTH_BYTES], length as u64);
+    }
+
+    /// Appends the field `tag`, which consists of everything that `content` appends.
+    pub fn put_field(&mut self, tag: u32, content: impl FnOnce(&mut Self)) {
+        encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
+        let slot = self.reserve_length();
+        content(self);
+        self.fill_length(slot);
+    }
+
+    /// Appends the field `tag`, which consists of `data`.
+    pub(crate) fn put_value(&mut self, tag: u32, data: Bytes, stored_as: Option<Dot>) {
+        encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
+        encode_varint(data.len() as u64, &mut self.bytes);
+        match data.len() >= VALUE_BYTES_MIN {
+            true => self.leave_out(data, stored_as),
+            false => self.bytes.extend_from_slice(&data),
+        }
+    }
+
+    /// Appends `encoded`, except for those large `values` that are slices of it.
+    pub(crate) fn put_encoded<'a>(&mut self, encoded: &Bytes, values: impl Iterator<Item = &'a Bytes>) {
+        let mut rest = &encoded[..];
+        for value in values.filter(|value| value.len() >= VALUE_BYTES_MIN) {
+            let offset = value.as_ptr().addr().checked_sub(rest.as_ptr().addr());
+            let Some((before, from_value)) = offset.and_then(|offset| rest.split_at_checked(offset)) else {
+                continue;
+            };
+            let Some(after) = from_value.get(value.len()..) else { continue };
+            self.bytes.extend_from_slice(before);
+            self.leave_out(value.clone(), None);
+            rest = after;
+        }
+        self.bytes.extend_from_slice(rest);
+    }
+
+    fn leave_out(&mut self, data: Bytes, stored_as: Option<Dot>) {
+        self.value_bytes += data.len();
+        self.values.push(LargeValue { position: self.bytes.len(), data, stored_as });
+    }
+}
+
+/// Writes a varint that fills `bytes`. The value must fit.
+pub fn write_padded_varint(bytes: &mut [u8], mut value: u64) {
+    let last = bytes.len() - 1;
+    for byte in &mut bytes[..last] {
+        *byte = (value as u8 & 0x7f) | 0x80;
+        value >>= 7;
+    }
+    bytes[last] = value as u8;
+}
