@@ -7,9 +7,9 @@ mod content;
 mod power_cut;
 mod sparse_bytes;
 
-use alloc::borrow::ToOwned;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -25,19 +25,23 @@ const SECTOR: usize = 512;
 /// Identifies the content of a file, regardless of its name.
 type FileId = u64;
 
+/// The name of a file. States and changes share it.
+type Name = Arc<str>;
+
 #[derive(Clone, Debug, Default)]
 struct State {
     contents: BTreeMap<FileId, Content>,
-    names: BTreeMap<String, FileId>,
+    /// The files, in no particular order. A journal has so few that a list is faster than a map.
+    names: Vec<(Name, FileId)>,
 }
 
 /// A change that is not synced yet.
 #[derive(Clone, Debug)]
 enum Change {
     Write { file: FileId, at: usize, bytes: SparseBytes },
-    Create { name: String, file: FileId },
-    Rename { from: String, to: String },
-    Remove { name: String },
+    Create { name: Name, file: FileId },
+    Rename { from: Name, to: Name },
+    Remove { name: Name },
 }
 
 #[derive(Clone, Debug, Default)]
@@ -66,21 +70,31 @@ impl State {
             Change::Write { file, at, bytes } => self.contents.entry(*file).or_default().write(*at, bytes),
             Change::Create { name, file } => self.assign_name(name, *file),
             Change::Rename { from, to } => {
-                if let Some(file) = self.names.remove(from) {
+                if let Some(file) = self.remove_name(from) {
                     self.assign_name(to, file);
                 }
             }
             Change::Remove { name } => {
-                let file = self.names.remove(name);
+                let file = self.remove_name(name);
                 file.map(|file| self.contents.remove(&file));
             }
         }
     }
 
     /// Gives `name` to `file`. If another file had this name, its content is deleted.
-    fn assign_name(&mut self, name: &str, file: FileId) {
-        let replaced = self.names.insert(name.to_owned(), file);
+    fn assign_name(&mut self, name: &Name, file: FileId) {
+        let replaced = self.remove_name(name);
+        self.names.push((Arc::clone(name), file));
         replaced.map(|replaced| self.contents.remove(&replaced));
+    }
+
+    fn remove_name(&mut self, name: &str) -> Option<FileId> {
+        let at = self.names.iter().position(|(other, _)| **other == *name)?;
+        Some(self.names.swap_remove(at).1)
+    }
+
+    fn find(&self, name: &str) -> Option<&(Name, FileId)> {
+        self.names.iter().find(|(other, _)| **other == *name)
     }
 }
 
@@ -108,7 +122,7 @@ impl Directory {
     }
 
     pub fn bytes(&self) -> usize {
-        self.visible.names.values().map(|file| self.len(*file)).sum()
+        self.visible.names.iter().map(|(_, file)| self.len(*file)).sum()
     }
 
     /// Returns the number of changes that are not durable, including those that an ignored sync has covered.
@@ -121,14 +135,14 @@ impl Directory {
         let mut visible = self.synced.clone();
         let unsynced: Vec<Change> = self.falsely_synced.iter().chain(&self.unsynced).cloned().collect();
         cut.surviving(&unsynced).iter().for_each(|change| visible.apply(change));
-        let named: BTreeSet<FileId> = visible.names.values().copied().collect();
+        let named: BTreeSet<FileId> = visible.names.iter().map(|(_, file)| *file).collect();
         visible.contents.retain(|file, _| named.contains(file));
         Self { synced: visible.clone(), visible, next_file: self.next_file, ..Self::default() }
     }
 
     /// Changes the content of a file on the disk directly, without an operation of the program.
     pub fn damage(&mut self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
-        let Some(&file) = self.visible.names.get(name) else { return };
+        let Some(&(_, file)) = self.visible.find(name) else { return };
         let mut bytes = self.read_content(file, 0..usize::MAX);
         damage(&mut bytes);
         let mut content = Content::default();
@@ -145,8 +159,8 @@ impl Directory {
         self.visible.contents.get(&file).map_or(Vec::new(), |content| content.read(bytes))
     }
 
-    fn file(&self, name: &str) -> Result<FileId, FileError> {
-        self.visible.names.get(name).copied().ok_or_else(|| failure("no such file"))
+    fn file(&self, name: &str) -> Result<&(Name, FileId), FileError> {
+        self.visible.find(name).ok_or_else(|| failure("no such file"))
     }
 
     fn change(&mut self, change: Change) {
@@ -174,29 +188,33 @@ impl Directory {
 
     /// Returns how many of `bytes` can be written at the offset `at` before the disk is full.
     fn room(&self, file: FileId, at: usize, bytes: usize) -> usize {
+        let Some(bytes_max) = self.bytes_max else { return bytes };
         let grows = (at + bytes).saturating_sub(self.len(file));
-        let lacks = self.bytes_max.map_or(0, |most| (self.bytes() + grows).saturating_sub(most));
+        let lacks = (self.bytes() + grows).saturating_sub(bytes_max);
         bytes.saturating_sub(lacks)
     }
 }
 
 impl Files for Directory {
     fn list(&self) -> Result<Vec<String>, FileError> {
-        Ok(self.visible.names.keys().cloned().collect())
+        let mut names: Vec<String> =
+            self.visible.names.iter().map(|(name, _)| String::from(&**name)).collect();
+        names.sort_unstable();
+        Ok(names)
     }
 
     fn read(&self, name: &str, bytes: Range<u64>) -> Result<Vec<u8>, FileError> {
         let within = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-        Ok(self.read_content(self.file(name)?, within(bytes.start)..within(bytes.end)))
+        Ok(self.read_content(self.file(name)?.1, within(bytes.start)..within(bytes.end)))
     }
 
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError> {
         self.count_operation()?;
-        let file = match self.visible.names.get(name) {
-            Some(file) => *file,
+        let file = match self.visible.find(name) {
+            Some((_, file)) => *file,
             None => {
                 self.next_file += 1;
-                self.change(Change::Create { name: name.to_owned(), file: self.next_file });
+                self.change(Change::Create { name: name.into(), file: self.next_file });
                 self.next_file
             }
         };
@@ -208,7 +226,7 @@ impl Files for Directory {
 
     fn sync(&mut self, name: &str) -> Result<(), FileError> {
         self.count_operation()?;
-        let file = self.file(name)?;
+        let (_, file) = *self.file(name)?;
         let is_write_to_file =
             |change: &Change| matches!(change, Change::Write { file: of, .. } if *of == file);
         if self.syncs_until_failure == Some(0) {
@@ -223,15 +241,15 @@ impl Files for Directory {
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), FileError> {
         self.count_operation()?;
-        self.file(from)?;
-        self.change(Change::Rename { from: from.to_owned(), to: to.to_owned() });
+        let from = Arc::clone(&self.file(from)?.0);
+        self.change(Change::Rename { from, to: to.into() });
         Ok(())
     }
 
     fn remove(&mut self, name: &str) -> Result<(), FileError> {
         self.count_operation()?;
         self.file(name)?;
-        self.change(Change::Remove { name: name.to_owned() });
+        self.change(Change::Remove { name: name.into() });
         Ok(())
     }
 

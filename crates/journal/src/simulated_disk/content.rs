@@ -18,6 +18,10 @@ impl Content {
 
     /// Writes `bytes` at the offset `at`, and fills a gap before it with zeros.
     pub fn write(&mut self, at: usize, bytes: &SparseBytes) {
+        if at == self.pages.len() * PAGE_BYTES && at == self.len() && (1..=PAGE_BYTES).contains(&bytes.len())
+        {
+            return self.pages.push(bytes.clone());
+        }
         let end = at + bytes.len();
         self.grow(end);
         let mut done = 0;

@@ -2,55 +2,81 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-/// Zeros are recognized in blocks of this size.
-const BLOCK_BYTES: usize = 64;
+use crate::format::PAGE_BYTES;
 
-/// Bytes that are stored without the zeros in their middle. All clones share the stored bytes.
+/// A short page stores this number of bytes from its beginning.
+const HEAD_BYTES: usize = 64;
+/// A short page stores this number of bytes from its end.
+const TAIL_BYTES: usize = 32;
+
+static ZEROS: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+
+/// Bytes that are stored without the zeros in the middle of their pages. They are cheap to clone.
 ///
 /// A simulated journal writes a page for a few bytes: a header at the beginning, the same header at the end, and zeros between them.
 #[derive(Clone, Debug)]
-pub(super) struct SparseBytes {
-    /// The bytes before the zeros, and the bytes after them.
-    stored: Arc<[u8]>,
-    zeros: Range<usize>,
+pub(super) enum SparseBytes {
+    /// At most one page, which contains only zeros between `head` and `tail`. It needs no allocation.
+    Short { len: u16, head: [u8; HEAD_BYTES], tail: [u8; TAIL_BYTES] },
+    /// At most one page, with all its bytes.
+    Dense(Arc<[u8]>),
+    /// Several pages. All except the last one are full.
+    Pages(Arc<[Self]>),
 }
 
 impl SparseBytes {
     pub fn new(bytes: &[u8]) -> Self {
-        let end = bytes.len().saturating_sub(BLOCK_BYTES);
-        let (_, blocks) = bytes[..end].as_rchunks::<BLOCK_BYTES>();
-        let zero_blocks =
-            blocks.iter().rev().take_while(|block| block.iter().fold(0, |all, byte| all | byte) == 0).count();
-        let zeros = end - zero_blocks * BLOCK_BYTES..end;
-        if zeros.is_empty() {
-            return Self { stored: bytes.into(), zeros };
+        if bytes.len() > PAGE_BYTES {
+            return Self::Pages(bytes.chunks(PAGE_BYTES).map(Self::new).collect());
         }
-        Self { stored: [&bytes[..zeros.start], &bytes[end..]].concat().into(), zeros }
+        if let Some((head, rest)) = bytes.split_first_chunk()
+            && let Some((middle, tail)) = rest.split_last_chunk()
+            && *middle == ZEROS[..middle.len()]
+        {
+            return Self::Short { len: bytes.len() as u16, head: *head, tail: *tail };
+        }
+        Self::Dense(bytes.into())
     }
 
     pub fn zeros(len: usize) -> Self {
-        Self { stored: Arc::default(), zeros: 0..len }
+        match len {
+            PAGE_BYTES => Self::Short { len: len as u16, head: [0; HEAD_BYTES], tail: [0; TAIL_BYTES] },
+            ..PAGE_BYTES => Self::new(&ZEROS[..len]),
+            _ => Self::new(&alloc::vec![0; len]),
+        }
     }
 
     pub fn len(&self) -> usize {
-        self.stored.len() + self.zeros.len()
+        match self {
+            Self::Short { len, .. } => usize::from(*len),
+            Self::Dense(bytes) => bytes.len(),
+            Self::Pages(pages) => (pages.len() - 1) * PAGE_BYTES + pages[pages.len() - 1].len(),
+        }
     }
 
     pub fn slice(&self, range: Range<usize>) -> Self {
         if range == (0..self.len()) {
             return self.clone();
         }
-        let zeros_before = |at: usize| at.clamp(self.zeros.start, self.zeros.end) - self.zeros.start;
-        let stored = range.start - zeros_before(range.start)..range.end - zeros_before(range.end);
-        let within = |at: usize| at.clamp(range.start, range.end) - range.start;
-        Self { stored: self.stored[stored].into(), zeros: within(self.zeros.start)..within(self.zeros.end) }
+        if let Self::Pages(pages) = self {
+            let (page, within) = (range.start / PAGE_BYTES, range.start % PAGE_BYTES);
+            if let Some(page) = pages.get(page).filter(|page| within + range.len() <= page.len()) {
+                return page.slice(within..within + range.len());
+            }
+        }
+        Self::new(&self.to_vec()[range])
     }
 
     pub fn append_to(&self, bytes: &mut Vec<u8>) {
-        let (before, after) = self.stored.split_at(self.zeros.start);
-        bytes.extend_from_slice(before);
-        bytes.resize(bytes.len() + self.zeros.len(), 0);
-        bytes.extend_from_slice(after);
+        match self {
+            Self::Short { len, head, tail } => {
+                bytes.extend_from_slice(head);
+                bytes.extend_from_slice(&ZEROS[..usize::from(*len) - HEAD_BYTES - TAIL_BYTES]);
+                bytes.extend_from_slice(tail);
+            }
+            Self::Dense(stored) => bytes.extend_from_slice(stored),
+            Self::Pages(pages) => pages.iter().for_each(|page| page.append_to(bytes)),
+        }
     }
 
     pub fn to_vec(&self) -> Vec<u8> {
@@ -80,11 +106,28 @@ mod tests {
     }
 
     #[test]
+    fn slices_of_several_pages_contain_the_original_bytes() {
+        let mut bytes = vec![0; 3 * PAGE_BYTES + 200];
+        for at in [0, HEAD_BYTES - 1, PAGE_BYTES - TAIL_BYTES, PAGE_BYTES + HEAD_BYTES, 3 * PAGE_BYTES + 199]
+        {
+            bytes[at] = 9;
+        }
+        let sparse = SparseBytes::new(&bytes);
+        let edges =
+            [0, 1, PAGE_BYTES - 1, PAGE_BYTES, PAGE_BYTES + 512, 2 * PAGE_BYTES, 3 * PAGE_BYTES, bytes.len()];
+        for start in edges {
+            for end in edges.into_iter().filter(|end| *end >= start) {
+                assert_eq!(sparse.slice(start..end).to_vec(), bytes[start..end], "{start}..{end}");
+            }
+        }
+    }
+
+    #[test]
     fn a_page_with_few_bytes_takes_little_memory() {
         let mut page = vec![0; 4096];
         page[..30].fill(1);
         page[4076..].fill(1);
-        assert!(SparseBytes::new(&page).stored.len() <= 3 * BLOCK_BYTES);
+        assert!(matches!(SparseBytes::new(&page), SparseBytes::Short { .. }));
         assert_eq!(SparseBytes::zeros(4096).to_vec(), vec![0; 4096]);
     }
 }
