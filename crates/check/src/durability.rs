@@ -40,7 +40,10 @@ fn reaped_writes(
     keys: &BTreeSet<&str>,
 ) -> BTreeSet<WriteId> {
     let mut reaped_writes = BTreeSet::new();
-    for delete in history.writes().filter(|write| write.deletes && write.outcome != Outcome::Refused) {
+    // A later delete has usually seen the earlier ones. If it was reaped, they need no search of their own.
+    let deletes: Vec<&Operation> =
+        history.writes().filter(|write| write.deletes && write.outcome != Outcome::Refused).collect();
+    for delete in deletes.into_iter().rev() {
         let key = delete.key.as_str();
         if reaped_writes.contains(&delete.id) || !keys.contains(key) {
             continue;
