@@ -166,8 +166,8 @@ impl Control {
     /// Takes every decision that is due, each as of its own time. The result is the same as with a timer.
     fn advance(&mut self, now: Instant) {
         // If nothing has happened for this long, the window is empty and the rate has risen to its ceiling again.
-        let idle = self.interval * (DECISIONS_PER_WINDOW + STEPS + 1);
-        if now.since(self.next_decision) > idle {
+        let idle = || self.interval * (DECISIONS_PER_WINDOW + STEPS + 1);
+        if now > self.next_decision && now.since(self.next_decision) > idle() {
             self.latencies.clear();
             self.summary = LatencySummary::default();
             self.rate = self.limits.ceiling;

@@ -74,6 +74,12 @@ impl Outbox {
         &self.0
     }
 
+    /// Returns the outputs, so that a driver can take parts of them without moving the rest.
+    pub fn outputs_mut(&mut self) -> &mut [Output] {
+        &mut self.0
+    }
+
+    #[inline(always)]
     pub(crate) fn push(&mut self, output: Output) {
         self.0.push(output);
     }

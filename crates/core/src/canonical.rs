@@ -33,7 +33,7 @@ impl CanonicalBytes {
 
 /// Returns the xxh3-128 hash of `value`. It is the same on every platform.
 pub(crate) fn digest(value: &impl Hash) -> u128 {
-    let mut bytes = CanonicalBytes::with_capacity(256);
+    let mut bytes = CanonicalBytes::with_capacity(512);
     value.hash(&mut bytes);
     xxh3_128(&bytes.0)
 }

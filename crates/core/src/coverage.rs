@@ -21,6 +21,7 @@ mod reference;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -29,6 +30,7 @@ use bytes::Bytes;
 pub use crate::former_names::Found;
 use crate::id::{CallId, OpId};
 use crate::membership::Bucket;
+use crate::order::compare_bytes;
 use crate::ring::Partition;
 
 pub use reference::{Indexer, index_entries};
@@ -81,12 +83,24 @@ impl Span {
 }
 
 /// One result of a listing. Entries are sorted by term, then by key.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Entry {
     /// The index term. It is empty if the query is not for an index.
     pub term: Bytes,
     /// The key, or the name of the bucket.
     pub key: Bytes,
+}
+
+impl Ord for Entry {
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare_bytes(&self.term, &other.term).then_with(|| self.key.cmp(&other.key))
+    }
+}
+
+impl PartialOrd for Entry {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Entry {

@@ -265,6 +265,12 @@ impl Cx<'_> {
         self.env.cluster.ring.preference_list(key.token(), n)
     }
 
+    /// Returns the homes in the preference list of `key`.
+    pub fn read_homes(&self, key: &Key, n: u8) -> &[NodeId] {
+        let ring = &self.env.cluster.ring;
+        ring.read_homes(ring.partition(key.token()), n)
+    }
+
     pub fn placement(&self, key: &Key, n: u8) -> Placement {
         self.env.cluster.ring.placement(key.token(), n)
     }
@@ -300,6 +306,8 @@ impl Cx<'_> {
         self.env.rng.next_u64()
     }
 
+    // The function is inlined, because a call would copy the message once more.
+    #[inline(always)]
     pub fn send(&mut self, to: NodeId, message: Message) {
         debug_assert_ne!(to, self.me(), "a node does not talk to itself: {message:?}");
         if matches!(message, Message::Replica(_) | Message::Forward(_)) && self.env.cluster.is_gone(to) {
@@ -338,6 +346,7 @@ impl Cx<'_> {
         self.out.push(Output::Event(event));
     }
 
+    #[inline(always)]
     pub fn storage(&mut self, op: StorageOp, waiter: Waiter) {
         let update = match &op {
             StorageOp::Apply { key, update } => {

@@ -1,6 +1,7 @@
 //! All timers of a node, ordered by time. The driver sees only the earliest one.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use crate::id::{CallId, NodeId, OpId};
 use crate::membership::SwimTimer;
@@ -29,25 +30,84 @@ pub(crate) enum Timer {
     GetState(OpId),
 }
 
+/// The maximum length of [`Deadlines::few`].
+const FEW_MAX: usize = 16;
+
+/// Each timer is in one of the two collections. A node that is not busy has few timers, and a list orders these faster.
 #[derive(Debug, Default)]
-pub(crate) struct Deadlines(BTreeSet<(Instant, Timer)>);
+pub(crate) struct Deadlines {
+    /// The last timer is the earliest.
+    few: Vec<(Instant, Timer)>,
+    others: BTreeSet<(Instant, Timer)>,
+}
 
 impl Deadlines {
     pub fn arm(&mut self, at: Instant, timer: Timer) {
-        self.0.insert((at, timer));
+        let deadline = (at, timer);
+        let place = self.few.iter().rposition(|other| *other >= deadline);
+        if place.is_some_and(|place| self.few[place] == deadline) {
+            return;
+        }
+        if self.few.len() < FEW_MAX && self.others.is_empty() {
+            self.few.insert(place.map_or(0, |place| place + 1), deadline);
+        } else {
+            self.others.insert(deadline);
+        }
     }
 
     pub fn disarm(&mut self, at: Instant, timer: Timer) {
-        self.0.remove(&(at, timer));
+        match self.few.iter().rposition(|other| *other == (at, timer)) {
+            Some(place) => _ = self.few.remove(place),
+            None => _ = self.others.remove(&(at, timer)),
+        }
     }
 
+    #[inline]
     pub fn next(&self) -> Option<Instant> {
-        self.0.first().map(|&(at, _)| at)
+        self.first().map(|&(at, _)| at)
+    }
+
+    #[inline]
+    fn first(&self) -> Option<&(Instant, Timer)> {
+        match (self.few.last(), self.others.first()) {
+            (Some(one), Some(other)) => Some(one.min(other)),
+            (one, other) => one.or(other),
+        }
     }
 
     /// Removes and returns the earliest timer, if it is due.
     pub fn pop_due(&mut self, now: Instant) -> Option<Timer> {
-        self.next().filter(|at| *at <= now)?;
-        self.0.pop_first().map(|(_, timer)| timer)
+        let &(at, timer) = self.first().filter(|(at, _)| *at <= now)?;
+        self.disarm(at, timer);
+        Some(timer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    quickcheck::quickcheck! {
+        fn the_deadlines_behave_like_one_ordered_set(steps: Vec<(u8, u8, u8)>) -> bool {
+            let (mut deadlines, mut model) = (Deadlines::default(), BTreeSet::new());
+            for (choice, at, op) in steps {
+                let (at, timer) = (Instant(u64::from(at % 12)), Timer::Get(OpId(u64::from(op % 4))));
+                match choice % 8 {
+                    0 => {
+                        let due = model.first().copied().filter(|(first, _)| *first <= at);
+                        assert_eq!(deadlines.pop_due(at), due.and_then(|due| model.take(&due)).map(|(_, timer)| timer));
+                    }
+                    1 => {
+                        deadlines.disarm(at, timer);
+                        model.remove(&(at, timer));
+                    }
+                    _ => {
+                        deadlines.arm(at, timer);
+                        model.insert((at, timer));
+                    }
+                }
+            }
+            core::iter::from_fn(|| deadlines.next().zip(deadlines.pop_due(Instant(12)))).eq(model)
+        }
     }
 }

@@ -2,8 +2,10 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 
 use crate::ring::Token;
 
@@ -16,11 +18,36 @@ pub struct Key {
     parts: Arc<Parts>,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord, Hash)]
+/// The number of bytes in the length of a name.
+const LENGTH_BYTES: usize = size_of::<u64>();
+
+#[derive(PartialEq, Eq)]
 struct Parts {
-    bucket_type: Box<[u8]>,
-    bucket: Box<[u8]>,
-    key: Box<[u8]>,
+    /// The bucket type, the bucket and the key, each after its length in little-endian order. These are the
+    /// [canonical bytes](crate::canonical) of the three names, so one write hashes them.
+    bytes: Box<[u8]>,
+    bucket_type_end: usize,
+    bucket_end: usize,
+}
+
+impl Parts {
+    fn new(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Arc<Self> {
+        let bucket_type_end = LENGTH_BYTES + bucket_type.len();
+        let bucket_end = bucket_type_end + LENGTH_BYTES + bucket.len();
+        let mut bytes = Vec::with_capacity(bucket_end + LENGTH_BYTES + key.len());
+        for name in [bucket_type, bucket, key] {
+            bytes.extend_from_slice(&(name.len() as u64).to_le_bytes());
+            bytes.extend_from_slice(name);
+        }
+        Arc::new(Self { bytes: bytes.into(), bucket_type_end, bucket_end })
+    }
+}
+
+impl Hash for Parts {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write(&self.bytes);
+    }
 }
 
 impl Key {
@@ -32,20 +59,13 @@ impl Key {
     }
 
     pub fn typed(bucket_type: &[u8], bucket: &[u8], key: &[u8]) -> Self {
-        Self {
-            token: Token::of(bucket_type, bucket, key),
-            parts: Arc::new(Parts {
-                bucket_type: bucket_type.into(),
-                bucket: bucket.into(),
-                key: key.into(),
-            }),
-        }
+        Self { token: Token::of(bucket_type, bucket, key), parts: Parts::new(bucket_type, bucket, key) }
     }
 
     /// Returns the lower bound for all keys with `token`. All its names are empty, so it sorts before them. It is not the
     /// key of any client.
     pub fn before(token: Token) -> Self {
-        Self { token, parts: Arc::new(Parts { bucket_type: [].into(), bucket: [].into(), key: [].into() }) }
+        Self { token, parts: Parts::new(b"", b"", b"") }
     }
 
     pub fn token(&self) -> Token {
@@ -53,31 +73,44 @@ impl Key {
     }
 
     /// Returns the type of the bucket: `default` if the client named none.
+    #[inline]
     pub fn bucket_type(&self) -> &[u8] {
-        &self.parts.bucket_type
+        &self.parts.bytes[LENGTH_BYTES..self.parts.bucket_type_end]
     }
 
+    #[inline]
     pub fn bucket(&self) -> &[u8] {
-        &self.parts.bucket
+        &self.parts.bytes[self.parts.bucket_type_end + LENGTH_BYTES..self.parts.bucket_end]
     }
 
+    #[inline]
     pub fn key(&self) -> &[u8] {
-        &self.parts.key
+        &self.parts.bytes[self.parts.bucket_end + LENGTH_BYTES..]
+    }
+
+    fn compare_names(&self, other: &Self) -> Ordering {
+        (self.bucket_type(), self.bucket(), self.key()).cmp(&(
+            other.bucket_type(),
+            other.bucket(),
+            other.key(),
+        ))
     }
 }
 
 impl Ord for Key {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         // Equal keys are usually copies that share their names.
         let compare_parts = || match Arc::ptr_eq(&self.parts, &other.parts) {
             true => Ordering::Equal,
-            false => self.parts.cmp(&other.parts),
+            false => self.compare_names(other),
         };
         self.token.cmp(&other.token).then_with(compare_parts)
     }
 }
 
 impl PartialOrd for Key {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -95,5 +128,31 @@ impl fmt::Display for Key {
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::canonical::digest;
+
+    type Names = (Vec<u8>, Vec<u8>, Vec<u8>);
+
+    /// Returns a key with these names. All such keys have the same token.
+    fn key((bucket_type, bucket, key): &Names) -> Key {
+        Key { token: Token(7), ..Key::typed(bucket_type, bucket, key) }
+    }
+
+    quickcheck::quickcheck! {
+        fn a_key_returns_its_names_and_is_hashed_like_them(names: Names) -> bool {
+            let key = key(&names);
+            (key.bucket_type(), key.bucket(), key.key()) == (&names.0, &names.1, &names.2)
+                && digest(&key) == digest(&(key.token(), names))
+        }
+
+        fn keys_with_the_same_token_are_ordered_by_their_names(a: Names, b: Names) -> bool {
+            let others = [(a.0.clone(), a.1.clone(), b.2.clone()), (a.0.clone(), b.1.clone(), b.2.clone()), a.clone(), b];
+            others.iter().all(|b| key(&a).cmp(&key(b)) == a.cmp(b) && (key(&a) == key(b)) == (a == *b))
+        }
     }
 }

@@ -49,6 +49,7 @@ pub mod membership;
 pub mod message;
 #[warn(missing_docs)]
 mod node;
+mod order;
 mod peer_requests;
 mod pending_storage;
 pub mod replica;

@@ -14,6 +14,7 @@ use crate::coordinator::{ForwardedPuts, Gets, Listings, Puts};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
+use crate::key::Key;
 use crate::membership::{
     BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, LastBoot,
     NotReadyReason, SwimIgnored,
@@ -115,6 +116,7 @@ impl Node {
     }
 
     /// Returns the time at which the driver must call [`Node::handle`] with [`Input::Timeout`].
+    #[inline]
     pub fn next_timeout(&self) -> Option<Instant> {
         if self.env.is_outdated { None } else { self.env.deadlines.next() }
     }
@@ -144,6 +146,11 @@ impl<'a> Status<'a> {
     /// Returns the effective properties of `bucket`. They apply where a request does not set its own.
     pub fn effective_props(&self, bucket: &Bucket) -> EffectiveProps {
         self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
+    }
+
+    /// Returns the effective properties of the bucket of `key`.
+    pub fn effective_props_of_key(&self, key: &Key) -> EffectiveProps {
+        self.cluster().effective_props(key, &self.node.env.config.effective_props())
     }
 
     /// Returns the effective properties of the buckets of a type that set none themselves.

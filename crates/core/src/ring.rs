@@ -97,10 +97,12 @@ impl Ring {
         &self.0.members
     }
 
+    #[inline]
     pub fn partitions(&self) -> u32 {
         u32::try_from(self.0.now.owners().len()).unwrap_or(u32::MAX)
     }
 
+    #[inline]
     pub fn partition(&self, token: Token) -> Partition {
         token.partition(self.partitions())
     }
@@ -133,6 +135,24 @@ impl Ring {
     /// Returns the nodes from which to read the keys of `partition`.
     pub fn partition_preference_list(&self, partition: Partition, n: u8) -> PreferenceList {
         self.partition_placement(partition, n).list
+    }
+
+    /// Returns the homes in the [preference list](Self::partition_preference_list) of `partition`, without building
+    /// the list.
+    #[inline]
+    pub fn read_homes(&self, partition: Partition, n: u8) -> &[NodeId] {
+        match &self.0.next {
+            Some((Phase::Switching, next)) => next.homes_of(partition, n),
+            Some((Phase::Copying, _)) | None => self.0.now.homes_of(partition, n),
+        }
+    }
+
+    /// Returns each set of homes of which a put to `partition` needs a quorum. During a ring change, there are two sets,
+    /// which may be equal.
+    #[inline]
+    pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {
+        let next = self.0.next.as_ref().map(|(_, next)| next.homes_of(partition, n));
+        core::iter::once(self.0.now.homes_of(partition, n)).chain(next)
     }
 
     /// Checks whether `node` is a home of `token`, now or after the current ring change.
@@ -184,3 +204,24 @@ impl fmt::Display for RingError {
 }
 
 impl core::error::Error for RingError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use alloc::collections::BTreeSet;
+
+    quickcheck::quickcheck! {
+        fn the_borrowed_homes_are_those_of_the_placement(before: u8, after: u8, n: u8) -> bool {
+            let ring = |count: u8| Ring::new(&(0..=u64::from(count % 7)).map(NodeId).collect::<Vec<_>>(), 8, 3).unwrap();
+            let copying = ring(before).moving_to(ring(after).homes().to_vec());
+            [ring(before), copying.advanced(), copying].iter().all(|ring| {
+                (0..8).map(Partition).all(|partition| {
+                    let Placement { list, joint } = ring.partition_placement(partition, n % 5);
+                    let sets: BTreeSet<_> = joint.iter().chain([&list]).map(PreferenceList::homes).collect();
+                    ring.read_homes(partition, n % 5) == list.homes()
+                        && sets == ring.write_home_sets(partition, n % 5).collect()
+                })
+            })
+        }
+    }
+}

@@ -55,9 +55,9 @@ impl Schedule {
         let cluster = &cx.env.cluster;
         self.pairs.clear();
         for partition in (0..cluster.ring.partitions()).map(Partition) {
-            let list = cluster.ring.partition_preference_list(partition, n);
-            if cx.env.config.healing.anti_entropy && list.homes().contains(&me) {
-                let higher = list.homes().iter().filter(|&&home| home > me);
+            let homes = cluster.ring.read_homes(partition, n);
+            if cx.env.config.healing.anti_entropy && homes.contains(&me) {
+                let higher = homes.iter().filter(|&&home| home > me);
                 self.pairs.extend(higher.map(|&home| (partition, home)));
             }
         }
@@ -97,7 +97,7 @@ impl Schedule {
         cx.env.recovering.retain(|partition| ring.is_home_of(me, *partition, n));
         let lost: Vec<Partition> = cx.env.recovering.iter().copied().collect();
         for partition in lost {
-            let homes = cx.env.cluster.ring.partition_preference_list(partition, n).homes().to_vec();
+            let homes = cx.env.cluster.ring.read_homes(partition, n).to_vec();
             let others = homes.into_iter().filter(|home| *home != me && !cx.env.cluster.is_gone(*home));
             let fetches = others.map(|peer| Fetch { partition, peer, purpose: Purpose::Recover });
             let new: Vec<Fetch> = fetches.filter(|fetch| !self.fetches.contains(fetch)).collect();

@@ -81,12 +81,18 @@ impl Latencies {
         if self.count == 0 {
             return Duration::ZERO;
         }
-        let rank = (self.count * part).div_ceil(whole);
-        let mut below = 0;
-        for (bucket, count) in self.total.iter().enumerate() {
-            below += u64::from(*count);
-            if below >= rank && below > 0 {
-                return Duration::from_micros(largest_latency(bucket));
+        // High quantiles are the usual ones, so the search begins at the longest latencies.
+        let above_max = self.count.saturating_sub((self.count * part).div_ceil(whole).max(1));
+        let mut above = 0;
+        for (power, counts) in self.total.as_chunks::<{ LINEAR as usize }>().0.iter().enumerate().rev() {
+            if counts.iter().fold(0, |all, count| all | count) == 0 {
+                continue;
+            }
+            for (within, count) in counts.iter().enumerate().rev() {
+                above += u64::from(*count);
+                if above > above_max {
+                    return Duration::from_micros(largest_latency(power * LINEAR as usize + within));
+                }
             }
         }
         Duration::ZERO
@@ -166,5 +172,17 @@ mod tests {
         assert!(latencies.quantile(1, 1) < Duration::from_millis(2));
         latencies.remove_expired(Instant(2_000_000_000_000));
         assert_eq!((latencies.count(), latencies.quantile(99, 100)), (0, Duration::ZERO));
+    }
+
+    quickcheck::quickcheck! {
+        fn a_quantile_is_the_end_of_the_bucket_of_its_latency(all_us: alloc::vec::Vec<u32>, part: u8) -> bool {
+            let mut all_us: alloc::vec::Vec<u64> = all_us.iter().map(|us| u64::from(us >> (us % 32))).collect();
+            let (mut latencies, part) = (Latencies::new(Duration::from_secs(1)), u64::from(part % 101));
+            all_us.iter().for_each(|us| latencies.record(Instant(0), Duration::from_micros(*us)));
+            all_us.sort_unstable();
+            let rank = (all_us.len() as u64 * part).div_ceil(100).max(1) as usize;
+            let expected = all_us.get(rank - 1).map_or(0, |us| largest_latency(bucket(*us)));
+            latencies.quantile(part, 100) == Duration::from_micros(expected)
+        }
     }
 }

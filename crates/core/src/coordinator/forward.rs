@@ -76,10 +76,8 @@ impl ForwardedPuts {
     /// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
     fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
         let list = cx.preference_list(&put.key, put.needs.n);
-        let (available, suspected): (Vec<NodeId>, Vec<NodeId>) =
-            list.nodes().iter().partition(|&&node| node == cx.me() || !cx.env.is_unavailable(node));
-        let mut candidates: Vec<NodeId> = suspected.into_iter().rev().collect();
-        candidates.extend(available.into_iter().rev());
+        let mut candidates: Vec<NodeId> = list.nodes().iter().rev().copied().collect();
+        candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
         candidates
     }
 

@@ -193,7 +193,7 @@ impl Gets {
             state_wait: STATE_WAIT_MIN,
             state_due_at: None,
             fallbacks: if needs.sloppy { list.fallbacks().to_vec() } else { Vec::new() },
-            other_homes: cx.preference_list(&key, cx.env.config.n).homes()[list.homes().len()..].to_vec(),
+            other_homes: cx.read_homes(&key, cx.env.config.n)[list.homes().len()..].to_vec(),
             may_have_had_fewer_homes: cx.env.cluster.may_have_had_fewer_homes(&key),
             merged: Siblings::default(),
             key,
@@ -428,6 +428,9 @@ impl Get {
         if reads_all_homes && self.reads.iter().any(may_reply) {
             return true;
         }
+        if !self.may_have_had_fewer_homes {
+            return false;
+        }
         let home_reads: Vec<&ReplicaRead> =
             self.reads.iter().filter(|read| read.role == Role::Home).collect();
         let misses = |fewer: usize| {
@@ -437,7 +440,7 @@ impl Get {
             // holds it.
             answered < fewer.div_ceil(2) && first.iter().any(|read| may_reply(read))
         };
-        self.may_have_had_fewer_homes && (1..homes).any(misses)
+        (1..homes).any(misses)
     }
 
     /// Returns when the read was sent to `node`, if `node` has neither replied nor exceeded the timeout.

@@ -313,12 +313,12 @@ impl ActiveListing {
             let recovers = node == cx.me() && cx.env.recovering.contains(&partition);
             !has_failed && !recovers && (node == cx.me() || !cx.env.is_unavailable(node))
         };
-        let homes = |partition, n| -> Vec<NodeId> {
-            let list = cx.env.cluster.ring.partition_preference_list(partition, n);
-            list.homes().iter().copied().filter(|home| is_available(*home, partition)).collect()
+        let homes = |partition, n| {
+            let homes = cx.env.cluster.ring.read_homes(partition, n).iter().copied();
+            homes.filter(move |home| is_available(*home, partition))
         };
         let HomeCounts { least, now } = self.homes;
-        let has_first_home = |partition: &Partition| !homes(*partition, least).is_empty();
+        let has_first_home = |partition: &Partition| homes(*partition, least).next().is_some();
         let (with_first_home, others): (Vec<Partition>, Vec<Partition>) =
             partitions.iter().copied().partition(has_first_home);
         let mut streams = Vec::new();

@@ -63,7 +63,8 @@ impl PutRequest {
 
 #[derive(Debug, Default)]
 pub(crate) struct Puts {
-    running: BTreeMap<OpId, Put>,
+    /// A put is large, and the map moves its values.
+    running: BTreeMap<OpId, Box<Put>>,
     memory: RequestMemory,
     remote_puts: RemotePuts,
 }
@@ -186,7 +187,7 @@ impl Puts {
             sent_at: cx.time(),
             timer_at,
         };
-        self.running.insert(op, put);
+        self.running.insert(op, Box::new(put));
     }
 
     /// Sends the new state to the other nodes. The local store has applied the write, but it is not durable yet.

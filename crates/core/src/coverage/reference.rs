@@ -25,10 +25,9 @@ impl Scan {
     ) -> EntryPage {
         let included = records
             .filter(|(key, siblings)| siblings.is_found() && self.covers(key.token().partition(partitions)));
-        let all: BTreeSet<Entry> =
-            included.flat_map(|(key, siblings)| self.entries(key, siblings, indexer)).collect();
         let after = |entry: &Entry| self.after.as_ref().is_none_or(|after| after < entry);
-        let mut rest = all.into_iter().filter(after);
+        let all = included.flat_map(|(key, siblings)| self.entries(key, siblings, indexer));
+        let mut rest = all.filter(after).collect::<BTreeSet<Entry>>().into_iter();
         let (mut entries, mut bytes): (Vec<Entry>, usize) = (Vec::new(), 0);
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {
             let Some(entry) = rest.next() else { break };

@@ -177,13 +177,15 @@ impl Cluster {
 
     /// Returns the partitions that `node` still has to fetch, each with the nodes that it can fetch them from.
     pub fn missing_partitions(&self, node: NodeId) -> Vec<(Partition, Vec<NodeId>)> {
+        if self.ring.phase() != Some(Phase::Copying) {
+            return Vec::new();
+        }
         let counts = self.replica_counts();
         let mut missing = Vec::new();
         for partition in (0..self.ring.partitions()).map(Partition) {
-            let (_, old) = self.ring.transfer(partition, self.n);
-            if new_homes(&self.ring, partition, &counts).contains(&node)
-                && !self.has_received(node, partition)
-            {
+            let mut gaining = counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n));
+            if gaining.any(|home| home == node) && !self.has_received(node, partition) {
+                let (_, old) = self.ring.transfer(partition, self.n);
                 let is_available = |home: &NodeId| self.status(*home).is_some_and(|status| !status.is_gone());
                 missing.push((partition, old.into_iter().filter(is_available).collect()));
             }
@@ -280,7 +282,8 @@ impl Cluster {
     /// does not count as a vote.
     fn all_have_received(&self) -> bool {
         let counts = self.replica_counts();
-        (0..self.ring.partitions()).map(Partition).all(|partition| {
+        // Nodes fetch their partitions in order, so a missing one is found sooner from the end.
+        (0..self.ring.partitions()).rev().map(Partition).all(|partition| {
             counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n)).all(|node| {
                 self.has_received(node, partition) || self.status(node).is_none_or(MemberStatus::is_gone)
             })

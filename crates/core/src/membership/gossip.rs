@@ -199,7 +199,8 @@ impl Gossip {
         let now = Arc::clone(&cx.env.cluster);
         let mut has_status_changed = false;
         for (node, known, member) in now.members.changed_since(&before.members) {
-            if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
+            if node != me && known.is_none_or(|known| known.contact.value.cmp(&member.contact.value).is_ne())
+            {
                 cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
             }
             if known.is_none_or(|known| known.status != member.status) {
@@ -390,9 +391,9 @@ impl Gossip {
         }
         let is_lost = Self::has_lost_disk(cx, theirs);
         self.note_confirmed(cx, from, Some(theirs));
-        let their_digest = theirs.digest();
         let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
-        if their_digest != cx.env.cluster_digest {
+        let differs = *theirs != *cx.env.cluster;
+        if differs {
             let mut merged = Cluster::clone(&cx.env.cluster);
             merged.merge(theirs);
             if keeps_own_on_tie {
@@ -410,7 +411,7 @@ impl Gossip {
         }
         // A node that takes part answers one that still waits. Two waiting nodes must not answer each other, because
         // they would never stop.
-        let is_news = cx.env.cluster_digest != their_digest && !keeps_own_on_tie;
+        let is_news = (differs || is_lost) && *cx.env.cluster != *theirs && !keeps_own_on_tie;
         if is_news || (!ready && self.is_ready()) {
             self.send_state(cx, from);
         }
@@ -611,19 +612,21 @@ impl Gossip {
 
     fn random_peers(&self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
         let mut peers = Self::all_peers(cx);
-        let mut some = Vec::with_capacity(count);
-        while some.len() < count && !peers.is_empty() {
-            let at = (cx.random() % peers.len() as u64) as usize;
-            some.push(peers.swap_remove(at));
+        // The chosen peers move to the end of the list, the first one last.
+        let left = peers.len().saturating_sub(count);
+        for last in (left..peers.len()).rev() {
+            peers.swap((cx.random() % (last as u64 + 1)) as usize, last);
         }
-        some
+        peers.drain(..left);
+        peers.reverse();
+        peers
     }
 
     fn all_peers(cx: &Cx) -> Vec<NodeId> {
         let cluster = &cx.env.cluster;
         let named = cx.env.config.founders.iter().filter(|node| !cluster.members.contains_key(node));
-        let mut peers: Vec<NodeId> = cluster.remaining_nodes().chain(named.copied()).collect();
-        peers.retain(|node| *node != cx.me());
+        let mut peers = Vec::with_capacity(cluster.members.len());
+        peers.extend(cluster.remaining_nodes().chain(named.copied()).filter(|node| *node != cx.me()));
         peers
     }
 

@@ -2,10 +2,12 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use core::cmp::Ordering;
 use core::fmt;
 
 use super::register::Register;
 use crate::id::{NodeId, StoreId};
+use crate::order::compare_bytes;
 use crate::ring::{Claimant, Partition, RingVersion};
 
 /// Each field only moves forward in its own order, so copies can be merged in any order.
@@ -65,12 +67,25 @@ impl fmt::Display for MemberStatus {
 }
 
 /// The name and address of a member. The core passes them on, and only adds a field of its own to the address.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Contact {
     pub name: String,
     /// The address at which the member listens to peers, in the format of the driver. The core appends
     /// `,ring=homes`, so the driver must ignore what follows the last comma if it does not know it.
     pub address: String,
+}
+
+impl Ord for Contact {
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare_bytes(self.name.as_bytes(), other.name.as_bytes())
+            .then_with(|| compare_bytes(self.address.as_bytes(), other.address.as_bytes()))
+    }
+}
+
+impl PartialOrd for Contact {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Contact {
@@ -94,11 +109,25 @@ impl Contact {
 }
 
 /// Determines how much data a member keeps, and which members may fail together with it.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Share {
     pub weight: u16,
     /// Nodes in one zone fail together, so replicas are spread over zones. An empty name means no particular zone.
     pub zone: String,
+}
+
+impl Ord for Share {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.weight
+            .cmp(&other.weight)
+            .then_with(|| compare_bytes(self.zone.as_bytes(), other.zone.as_bytes()))
+    }
+}
+
+impl PartialOrd for Share {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Share {
@@ -130,9 +159,9 @@ impl Progress {
 
     fn merge(&mut self, other: &Self) {
         match self.seen.cmp(&other.seen) {
-            core::cmp::Ordering::Less => self.clone_from(other),
-            core::cmp::Ordering::Equal => self.received.extend(&other.received),
-            core::cmp::Ordering::Greater => {}
+            Ordering::Less => self.clone_from(other),
+            Ordering::Equal => self.received.extend(&other.received),
+            Ordering::Greater => {}
         }
     }
 }
@@ -168,9 +197,9 @@ impl LastBoot {
 
     pub fn merge(&mut self, other: &Self) {
         match self.number.cmp(&other.number) {
-            core::cmp::Ordering::Less => self.clone_from(other),
-            core::cmp::Ordering::Equal => self.lives.extend(&other.lives),
-            core::cmp::Ordering::Greater => {}
+            Ordering::Less => self.clone_from(other),
+            Ordering::Equal => self.lives.extend(&other.lives),
+            Ordering::Greater => {}
         }
     }
 }

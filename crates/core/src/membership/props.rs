@@ -10,6 +10,7 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 
 use super::cluster::Cluster;
+use super::register::Register;
 use super::types::Datatype;
 use super::unknown_props::{OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_MAX, UnknownProps};
 use crate::boundary::Quorum;
@@ -24,6 +25,8 @@ pub const PROPS_BUCKETS_MAX: usize = 1_024;
 /// The maximum length of bucket type and bucket name together, in bytes, for buckets with properties. Every node keeps
 /// them in memory and sends them in gossip.
 pub const PROPS_NAME_BYTES_MAX: usize = 512;
+/// Up to this number of buckets with properties, the bucket of a key is searched without a lookup.
+const BUCKETS_SCANNED_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
@@ -35,6 +38,11 @@ pub struct Bucket {
 impl Bucket {
     pub fn of(key: &Key) -> Self {
         Self { bucket_type: key.bucket_type().to_vec(), name: key.bucket().to_vec() }
+    }
+
+    /// Checks whether `key` is a key of this bucket.
+    pub fn contains(&self, key: &Key) -> bool {
+        self.name == key.bucket() && self.bucket_type == key.bucket_type()
     }
 }
 
@@ -287,8 +295,8 @@ pub struct EffectiveProps {
 }
 
 impl EffectiveProps {
-    fn with_bucket_props(&self, bucket: &Bucket, cluster: &Cluster) -> Self {
-        let combined = cluster.props.get(bucket).map_or(*self, |register| self.with(&register.value));
+    fn with_bucket_props(&self, of_bucket: Option<&Register<Props>>) -> Self {
+        let combined = of_bucket.map_or(*self, |register| self.with(&register.value));
         // These two come from the bucket type, even if they were set for a bucket of the default type.
         Self { datatype: self.datatype, write_once: self.write_once, ..combined }
     }
@@ -333,13 +341,21 @@ impl Cluster {
     /// Returns the effective properties of the bucket of `key`. `defaults` are the settings of the node.
     pub fn effective_props(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
         let of_type = self.effective_props_of_type(key.bucket_type(), defaults);
-        // Most clusters set no properties for buckets. Then avoid copying the name of the bucket for a lookup.
-        if self.props.is_empty() { of_type } else { of_type.with_bucket_props(&Bucket::of(key), self) }
+        if self.props.is_empty() { of_type } else { of_type.with_bucket_props(self.bucket_props(key)) }
+    }
+
+    /// Returns the properties that were set for the bucket of `key`.
+    fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
+        // A lookup needs a copy of the names. With few buckets, it is faster to look at each of them.
+        if self.props.len() > BUCKETS_SCANNED_MAX {
+            return self.props.get(&Bucket::of(key));
+        }
+        self.props.iter().find(|(bucket, _)| bucket.contains(key)).map(|(_, register)| register)
     }
 
     /// Returns the effective properties of `bucket`, for requests that specify nothing else.
     pub fn effective_props_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
-        self.effective_props_of_type(&bucket.bucket_type, defaults).with_bucket_props(bucket, self)
+        self.effective_props_of_type(&bucket.bucket_type, defaults).with_bucket_props(self.props.get(bucket))
     }
 
     /// Returns the effective properties of the buckets of a type that have no properties of their own.
@@ -355,9 +371,7 @@ impl Cluster {
 
     /// Checks whether `key` may have been written when it had fewer homes than now.
     pub(crate) fn may_have_had_fewer_homes(&self, key: &Key) -> bool {
-        // Most clusters set no properties. Then avoid copying the name of the bucket for a lookup.
-        let has_props = !self.props.is_empty() || !self.types.is_empty();
-        has_props && self.bucket_may_have_had_fewer_homes(&Bucket::of(key))
+        self.were_props_changed(key.bucket_type(), self.bucket_props(key))
     }
 
     /// Checks whether keys of `bucket` may have been written when they had fewer homes than now. This is possible only
@@ -365,9 +379,12 @@ impl Cluster {
     /// set, the number of homes was that of the bucket type or the cluster's N, and no bucket can have more homes than
     /// these.
     pub(crate) fn bucket_may_have_had_fewer_homes(&self, bucket: &Bucket) -> bool {
-        let of_type = self.types.get(&bucket.bucket_type).map_or(0, |bucket_type| bucket_type.props.count);
-        let of_bucket = self.props.get(bucket).map_or(0, |register| register.count);
-        of_type > 1 || of_bucket > 1
+        self.were_props_changed(&bucket.bucket_type, self.props.get(bucket))
+    }
+
+    fn were_props_changed(&self, bucket_type: &[u8], of_bucket: Option<&Register<Props>>) -> bool {
+        let of_type = self.types.get(bucket_type).map_or(0, |bucket_type| bucket_type.props.count);
+        of_type > 1 || of_bucket.is_some_and(|register| register.count > 1)
     }
 
     /// Sets properties of `bucket`. Properties that are not set in `props` keep their value.

@@ -41,7 +41,7 @@ impl Machines {
 
     /// Lets the state machines react to changes that the last input has caused in other state machines.
     pub(super) fn follow_up(&mut self, cx: &mut Cx) {
-        if self.gossip.startup_state() == StartupState::Ready {
+        if !self.postponed.is_empty() && self.gossip.startup_state() == StartupState::Ready {
             for timer in core::mem::take(&mut self.postponed) {
                 self.on_timer(cx, timer);
             }
@@ -166,7 +166,7 @@ impl Machines {
     }
 
     fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let is_home = cx.preference_list(&put.key, put.needs.n).homes().contains(&cx.me());
+        let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
         let returned_put = if !is_home {
             self.forwards.start(cx, caller, put)
         } else if self.may_coordinate(cx, &put) {

@@ -172,7 +172,7 @@ impl Reaper {
         let (Ok(page), Some(reap_after)) = (result, cx.env.config.reap_after) else { return };
         self.scan = page.next.map(Some);
         for (key, siblings) in page.records {
-            let first = cx.preference_list(&key, cx.env.config.n).homes().first().copied();
+            let first = cx.read_homes(&key, cx.env.config.n).first().copied();
             if first != Some(cx.me()) || self.candidates.len() >= CANDIDATES_MAX {
                 continue;
             }
@@ -269,7 +269,7 @@ impl Reaper {
                 continue;
             }
             self.candidates.remove(&key);
-            for home in cx.preference_list(&key, cx.env.config.n).homes() {
+            for home in cx.read_homes(&key, cx.env.config.n) {
                 drops.entry(*home).or_default().push((key.clone(), held));
             }
         }

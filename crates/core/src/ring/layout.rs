@@ -45,6 +45,7 @@ impl Layout {
     }
 
     /// Returns the homes in the [preference list](Self::preference_list) of `partition`.
+    #[inline]
     pub fn homes_of(&self, partition: Partition, n: u8) -> &[NodeId] {
         let nodes = &self.preference_lists[partition.index()];
         &nodes[..nodes.len().min(usize::from(n))]

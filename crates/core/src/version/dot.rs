@@ -48,6 +48,7 @@ impl Dot {
     }
 
     /// Returns the bytes that are hashed for the digests of states: five little-endian words.
+    #[inline]
     pub(crate) fn to_bytes(self) -> [u8; 40] {
         let Self { actor: Actor { node, store, boot, sequence }, counter } = self;
         let mut bytes = [0; 40];

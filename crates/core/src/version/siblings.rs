@@ -99,8 +99,9 @@ impl Siblings {
     }
 
     /// Checks whether the key has a value: at least one version that is not a tombstone.
+    #[inline]
     pub fn is_found(&self) -> bool {
-        self.0.iter().any(|version| version.value != Value::Tombstone)
+        self.0.iter().any(|version| !matches!(version.value, Value::Tombstone))
     }
 
     /// Returns the context of a client that reads this state.
@@ -120,6 +121,11 @@ impl Siblings {
     pub fn digest(&self) -> Digest {
         if let [version] = self.versions() {
             return Digest(xxh3_128(&version.dot.to_bytes()));
+        }
+        // A few dots fit on the stack.
+        if let Some(dots) = [[0; 40]; 6].get_mut(..self.0.len()) {
+            dots.iter_mut().zip(self.versions()).for_each(|(dot, version)| *dot = version.dot.to_bytes());
+            return Digest(xxh3_128(dots.as_flattened()));
         }
         let dots: Vec<[u8; 40]> = self.versions().iter().map(|version| version.dot.to_bytes()).collect();
         Digest(xxh3_128(dots.as_flattened()))
@@ -220,18 +226,19 @@ impl Siblings {
     }
 
     fn merge_causally(&self, other: &Self) -> Self {
-        let is_kept = |ours: &&Version| !is_superseded(ours.dot, &other.0);
-        let is_added = |theirs: &&Version| {
-            let is_known = self.0.binary_search_by_key(&theirs.dot, |have| have.dot).is_ok();
-            !is_known && !is_superseded(theirs.dot, &self.0)
-        };
+        // No version of a state supersedes another one of it. So a version that both states have needs no search.
+        let is_kept =
+            |ours: &&Version| other.by_dot(ours.dot).is_some() || !is_superseded(ours.dot, &other.0);
+        let is_added =
+            |theirs: &&Version| self.by_dot(theirs.dot).is_none() && !is_superseded(theirs.dot, &self.0);
         let kept = self.0.iter().filter(is_kept).count();
         let added = other.0.iter().filter(is_added).count();
         // Usually the result equals one of the two states. Return that one without a copy.
         if added == 0 && kept == self.0.len() {
             return self.clone();
         }
-        if kept == 0 && added == other.0.len() {
+        let is_theirs = |ours: &Version| other.by_dot(ours.dot) == Some(ours);
+        if kept + added == other.0.len() && (kept == 0 || self.0.iter().filter(is_kept).all(is_theirs)) {
             return other.clone();
         }
         let mut merged = Vec::with_capacity(kept + added);
@@ -239,6 +246,10 @@ impl Siblings {
         merged.extend(other.0.iter().filter(is_added).cloned());
         merged.sort_by_key(|version| version.dot);
         Self(Arc::from(merged))
+    }
+
+    fn by_dot(&self, dot: Dot) -> Option<&Version> {
+        self.0.iter().find(|version| version.dot == dot)
     }
 
     fn merge_last_write_wins(&self, other: &Self) -> Self {

@@ -19,12 +19,18 @@ pub struct VersionVector {
 impl VersionVector {
     pub const EMPTY: Self = Self { dots: Vec::new(), latest: WallTime(0) };
 
+    #[inline]
     pub fn contains(&self, dot: Dot) -> bool {
         self.counter(dot.actor) >= dot.counter
     }
 
     /// Returns the highest counter of `actor` in the set, or 0 if the set has no dot of `actor`.
+    #[inline]
     pub fn counter(&self, actor: Actor) -> u64 {
+        // Most vectors are short, and a test for equality is much cheaper than a comparison of two actors.
+        if self.dots.len() <= 16 {
+            return self.dots.iter().find(|dot| dot.actor == actor).map_or(0, |dot| dot.counter);
+        }
         self.dots.binary_search_by_key(&actor, |dot| dot.actor).map_or(0, |at| self.dots[at].counter)
     }
 
@@ -50,8 +56,12 @@ impl VersionVector {
     }
 
     pub fn join(&mut self, other: &Self) {
-        for &dot in &other.dots {
-            self.insert(dot);
+        if self.dots.is_empty() {
+            // One more dot usually follows.
+            self.dots.reserve(other.dots.len() + usize::from(!other.is_empty()));
+            self.dots.extend_from_slice(&other.dots);
+        } else {
+            other.dots.iter().for_each(|dot| self.insert(*dot));
         }
         self.latest = self.latest.max(other.latest);
     }

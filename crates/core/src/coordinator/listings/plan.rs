@@ -24,19 +24,19 @@ pub(super) struct UncoveredPartition(pub Partition);
 /// Assigns each partition of `wanted` to one of its `homes`. The node that holds most of the remaining partitions comes
 /// first. If several hold equally many, `me` comes first, because it needs no message. The nodes after `me` follow in
 /// the order of their ids, so that the listings of different coordinators use different nodes.
-pub(super) fn plan(
+pub(super) fn plan<Homes: IntoIterator<Item = NodeId>>(
     wanted: &[Partition],
     me: NodeId,
-    homes: impl Fn(Partition) -> Vec<NodeId>,
+    homes: impl Fn(Partition) -> Homes,
 ) -> Result<Vec<Assignment>, UncoveredPartition> {
-    let homes: Vec<Vec<NodeId>> = wanted.iter().map(|partition| homes(*partition)).collect();
     let mut held: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
-    for (at, homes) in homes.iter().enumerate() {
-        if homes.is_empty() {
-            return Err(UncoveredPartition(wanted[at]));
+    for (at, partition) in wanted.iter().enumerate() {
+        let mut homes = homes(*partition).into_iter().peekable();
+        if homes.peek().is_none() {
+            return Err(UncoveredPartition(*partition));
         }
         for home in homes {
-            held.entry(*home).or_default().push(at);
+            held.entry(home).or_default().push(at);
         }
     }
     let mut left: BTreeMap<NodeId, usize> = held.iter().map(|(node, at)| (*node, at.len())).collect();
@@ -47,8 +47,8 @@ pub(super) fn plan(
         let new: Vec<usize> = here.into_iter().filter(|at| !is_covered[*at]).collect();
         for at in &new {
             is_covered[*at] = true;
-            for home in &homes[*at] {
-                left.entry(*home).and_modify(|count| *count -= 1);
+            for home in homes(wanted[*at]) {
+                left.entry(home).and_modify(|count| *count -= 1);
             }
         }
         left.remove(&node);
@@ -84,7 +84,7 @@ mod tests {
         let all: Vec<Partition> = (0..64).map(Partition).collect();
         let homes = |partition| {
             let list = ring.partition_preference_list(partition, n);
-            list.homes().iter().copied().filter(|home| !down.contains(home)).collect()
+            list.homes().iter().copied().filter(|home| !down.contains(home)).collect::<Vec<_>>()
         };
         plan(&all, NodeId(me), homes)
     }
@@ -125,7 +125,7 @@ mod tests {
             let homes = |partition: Partition| {
                 let of = holds.iter().filter(|(_, at)| at % 32 == partition.0);
                 let of: BTreeSet<NodeId> = of.map(|(node, _)| NodeId(node % 9)).collect();
-                of.into_iter().collect()
+                of
             };
             match plan(&wanted, NodeId(0), homes) {
                 Err(UncoveredPartition(partition)) => wanted.contains(&partition) && homes(partition).is_empty(),

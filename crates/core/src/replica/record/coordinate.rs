@@ -67,7 +67,7 @@ impl Record {
         }
         let seen = seen.with_latest(WallTime::default());
         let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
-        if self.siblings.versions().iter().any(is_data_type) {
+        if seen.entries().len() <= entries_max || self.siblings.versions().iter().any(is_data_type) {
             return seen;
         }
         let parents: Vec<Actor> = self.siblings.versions().iter().map(|version| version.dot.actor).collect();
