@@ -30,13 +30,14 @@ pub mod streams;
 pub mod workload;
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cartwheel_check::{Copies, Copy, Outcome, check_history};
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::StorageRequest;
+use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Key, Outbox, Output};
 
@@ -269,9 +270,8 @@ impl<'a> Simulator<'a> {
                 (0..self.processes.len() as u32).for_each(|node| self.update_ring(node));
                 self.rings.forget(self.now);
             }
-            if let Some(event) = self.queue.pop() {
-                self.execute(event);
-            }
+            let event = self.queue.pop().expect("an event is due");
+            self.execute(event);
         }
     }
 
@@ -388,8 +388,8 @@ impl<'a> Simulator<'a> {
         let process = &mut self.processes[node as usize];
         let now = process.clock.read(self.now);
         let Some(core) = &mut process.node else { return };
-        let mut outbox = std::mem::take(&mut self.outbox);
-        let copy = self.listener.is_some().then(|| input.clone());
+        let mut outbox = mem::take(&mut self.outbox);
+        let copy = self.listener.is_some().then(|| Box::new(input.clone()));
         core.handle(now, input, &mut outbox);
         if let (Some(listener), Some(input)) = (&mut self.listener, &copy) {
             listener(NodeEvent::Heard {
@@ -407,49 +407,59 @@ impl<'a> Simulator<'a> {
 
     fn execute_outputs(&mut self, node: u32, outbox: &mut Outbox) {
         let mut starts_over = false;
-        for output in outbox.drain() {
-            self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, &output));
-            self.record(|recorder, snapshot| recorder.record_output(snapshot, node, &output));
+        // Outputs are large, so they are not moved. Only their contents are taken, and arbitrary values remain.
+        for output in outbox.outputs_mut() {
+            self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
+            self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
             match output {
                 Output::Reply(reply) => {
-                    self.respond(reply.call, Some(reply.result));
+                    let result = mem::replace(&mut reply.result, Err(ClientError::NoType));
+                    self.respond(reply.call, Some(result));
                 }
-                Output::Send { to, message } => self.send(node, to, message),
-                Output::Storage(request) => self.submit(node, request),
-                Output::AdminReply(reply) => self.on_admin_reply(&reply),
-                Output::Coverage(reply) => self.on_listing_reply(&reply),
+                Output::Send { to, message } => self.send(node, *to, message),
+                Output::Storage(request) => {
+                    let op = mem::replace(&mut request.op, StorageOp::Occupied);
+                    self.submit(node, StorageRequest { ticket: request.ticket, op });
+                }
+                Output::AdminReply(reply) => self.on_admin_reply(reply),
+                Output::Coverage(reply) => self.on_listing_reply(reply),
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
                 Output::Contact { .. } => {}
                 Output::Event(event) => {
-                    self.observe_membership(node, &event);
-                    self.count_event(&event);
+                    self.observe_membership(node, event);
+                    self.count_event(event);
                 }
             }
         }
+        drop(outbox.drain());
         if starts_over {
             self.queue.push(self.now, Event::StartOver { node, start: self.processes[node as usize].starts });
         }
     }
 
-    fn send(&mut self, from: u32, to: NodeId, message: Message) {
+    /// Takes `message`, and leaves an arbitrary one in its place. A call would copy it once more, so this is inlined.
+    #[inline(always)]
+    fn send(&mut self, from: u32, to: NodeId, message: &mut Message) {
         let to = (to.0 - 1) as u32;
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.count(Counter::DigestReplies);
         }
-        let mut arrivals = self.network.send(self.now, (from, to), &message);
+        let mut arrivals = self.network.send(self.now, (from, to), message);
         let (first, second) = (arrivals.next(), arrivals.next());
         let arrivals = [first, second].map(|after| Some(self.now + after?));
-        self.record(|recorder, snapshot| recorder.record_send(snapshot, from, to, &message, arrivals));
+        self.record(|recorder, snapshot| recorder.record_send(snapshot, from, to, message, arrivals));
         if let Some(second) = second {
             self.schedule(second, Event::Deliver { from, to, message: message.clone() });
         }
         if let Some(first) = first {
+            let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
             self.schedule(first, Event::Deliver { from, to, message });
         }
     }
 
     /// Schedules an event in `after_ns` nanoseconds.
+    #[inline(always)]
     fn schedule(&mut self, after_ns: u64, event: Event) {
         self.queue.push(self.now + after_ns, event);
     }
@@ -588,9 +598,9 @@ impl<'a> Simulator<'a> {
             let states =
                 homes.homes().iter().map(|home| (home, self.processes[home.0 as usize - 1].disk.read(key)));
             if cluster.converges() {
-                return states.map(|(home, state)| copy(home.to_string(), &state)).collect();
+                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
             }
-            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(&state, policy));
+            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
             vec![copy("all homes".into(), &merged)]
         };
         self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()

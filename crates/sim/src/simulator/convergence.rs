@@ -67,7 +67,7 @@ impl Simulator<'_> {
             let homes = ring.preference_list(key.token(), self.scenario.cluster.n);
             let mut states =
                 homes.homes().iter().map(|home| self.processes[home.0 as usize - 1].disk.read(key));
-            states.next().is_none_or(|first| states.all(|state| is_same(&first, &state)))
+            states.next().is_none_or(|first| states.all(|state| is_same(first, state)))
         })
     }
 

@@ -137,7 +137,7 @@ impl Simulator<'_> {
         match callers.admit(now, name, own) {
             Ok(()) => self.replace_original(of),
             Err(occupied) => {
-                self.send(peer, name, Message::Liveness(LivenessMessage::Ping));
+                self.send(peer, name, &mut Message::Liveness(LivenessMessage::Ping));
                 let message = Message::Membership(MembershipMessage::Occupied(occupied));
                 self.handle_in_copy(of, Input::Peer { from: NodeId(u64::from(peer) + 1), message });
                 self.schedule_connection(of, peer, RECONNECT_NS);

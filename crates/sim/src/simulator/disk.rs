@@ -9,7 +9,7 @@ mod log;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::coverage::{EntryPage, Indexer, Scan};
@@ -27,6 +27,9 @@ use self::log::{Log, LoggedUpdate};
 use crate::scenario::DiskDamage;
 use crate::simulator::streams::Draws;
 
+/// The record of a key that a disk does not hold.
+static MISSING: LazyLock<Record> = LazyLock::new(Record::default);
+
 #[derive(Clone, Debug)]
 pub struct Disk {
     /// The id of the store. A new or wiped disk gets a new one.
@@ -34,8 +37,8 @@ pub struct Disk {
     pub boots: u64,
     records: BTreeMap<Key, Record>,
     /// A hash tree for each partition that has, or had, records.
-    trees: BTreeMap<Partition, MerkleTree>,
-    /// The hash trees match the records: [`wrong_trees`](Self::wrong_trees) has checked this since the last change.
+    trees: BTreeMap<Partition, Tree>,
+    /// All trees are right. The check of an idle disk then needs no time.
     has_right_trees: Cell<bool>,
     partitions: u32,
     /// The keys that have only tombstones and no hints.
@@ -56,6 +59,13 @@ pub struct Disk {
     pub is_sound: bool,
     /// The last saved state of the cluster. It is a small file of its own, which is written and synced in one step.
     pub cluster: Option<Arc<Cluster>>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Tree {
+    hashes: MerkleTree,
+    /// The hashes match the records: [`Disk::wrong_trees`] has checked this since the last change of the partition.
+    is_right: Cell<bool>,
 }
 
 /// The updates that a disk lost when its node stopped.
@@ -132,16 +142,29 @@ impl Disk {
     }
 
     /// Returns the siblings of `key`. There are none if the record is damaged.
-    pub fn read(&self, key: &Key) -> Siblings {
-        self.records.get(key).map(|record| record.siblings.clone()).unwrap_or_default()
+    pub fn read(&self, key: &Key) -> &Siblings {
+        &self.records.get(key).unwrap_or(&MISSING).siblings
     }
 
     /// Returns the siblings of `key` that are durable according to the disk: what a crash now would leave at least.
-    pub fn durable(&self, key: &Key) -> Siblings {
+    pub fn durable(&self, key: &Key) -> &Siblings {
         match self.log.unsynced().find(|update| update.key == *key) {
-            Some(entry) => entry.before.as_ref().map(|record| record.siblings.clone()).unwrap_or_default(),
+            Some(entry) => &entry.before.as_ref().unwrap_or(&MISSING).siblings,
             None => self.read(key),
         }
+    }
+
+    /// Returns the keys that have a value, in order. Each comes with whether a crash now would also leave a value.
+    pub fn found_keys(&self) -> impl Iterator<Item = (&Key, bool)> {
+        let found = self.records.iter().filter(|(_, record)| record.siblings.is_found());
+        found.map(|(key, _)| {
+            (key, self.unsynced_keys().all(|other| other != key) || self.durable(key).is_found())
+        })
+    }
+
+    /// Returns the key of each update that is not durable.
+    pub fn unsynced_keys(&self) -> impl Iterator<Item = &Key> {
+        self.log.unsynced().map(|update| &update.key)
     }
 
     /// Returns the partitions whose hash trees do not match their records.
@@ -149,16 +172,24 @@ impl Disk {
         if self.has_right_trees.get() {
             return Vec::new();
         }
-        let mut built: BTreeMap<Partition, MerkleTree> = BTreeMap::new();
-        for (key, record) in &self.records {
-            let tree = built.entry(key.token().partition(self.partitions)).or_default();
-            tree.replace(key, &Siblings::default(), &record.siblings, self.partitions);
+        let mut wrong = Vec::new();
+        let mut records = self.records.iter().peekable();
+        let partition_of = |key: &Key| key.token().partition(self.partitions);
+        for (partition, tree) in &self.trees {
+            while let Some((key, _)) = records.next_if(|(key, _)| partition_of(key) < *partition) {
+                wrong.push(partition_of(key));
+            }
+            let mut built = MerkleTree::default();
+            while let Some((key, record)) = records.next_if(|(key, _)| partition_of(key) == *partition) {
+                if !tree.is_right.get() {
+                    built.replace(key, &MISSING.siblings, &record.siblings, self.partitions);
+                }
+            }
+            tree.is_right.set(tree.is_right.get() || built == tree.hashes);
+            wrong.extend((!tree.is_right.get()).then_some(*partition));
         }
-        let empty = MerkleTree::default();
-        let all: BTreeSet<&Partition> = self.trees.keys().chain(built.keys()).collect();
-        let is_wrong =
-            |at: &&Partition| self.trees.get(at).unwrap_or(&empty) != built.get(at).unwrap_or(&empty);
-        let wrong: Vec<Partition> = all.into_iter().filter(is_wrong).copied().collect();
+        wrong.extend(records.map(|(key, _)| partition_of(key)));
+        wrong.dedup();
         self.has_right_trees.set(wrong.is_empty());
         wrong
     }
@@ -167,9 +198,10 @@ impl Disk {
     #[cfg(test)]
     pub fn forget_in_trees(&mut self, key: &Key) {
         self.has_right_trees.set(false);
-        let held = self.read(key);
+        let held = self.read(key).clone();
         if let Some(tree) = self.trees.get_mut(&key.token().partition(self.partitions)) {
-            tree.replace(key, &held, &Siblings::default(), self.partitions);
+            tree.is_right.set(false);
+            tree.hashes.replace(key, &held, &Siblings::default(), self.partitions);
         }
     }
 
@@ -202,12 +234,12 @@ impl Disk {
         let Some(keys) = self.hint_index.get(&home) else { return Vec::new() };
         let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
         let later = keys.range((lower, Bound::Unbounded)).take(limit as usize);
-        later.map(|key| (key.clone(), self.read(key))).collect()
+        later.map(|key| (key.clone(), self.read(key).clone())).collect()
     }
 
     pub fn tree_hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Vec<TreeHash> {
         let empty = MerkleTree::default();
-        let tree = self.trees.get(&partition).unwrap_or(&empty);
+        let tree = self.trees.get(&partition).map_or(&empty, |tree| &tree.hashes);
         nodes.iter().map(|node| tree.hash(*node)).collect()
     }
 
@@ -416,7 +448,7 @@ impl Disk {
 
     /// Reads the siblings of `key` for the node. Fails if the record is damaged.
     pub fn load(&self, key: &Key) -> Result<Siblings, StorageError> {
-        if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key)) }
+        if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key).clone()) }
     }
 
     pub fn is_damaged(&self, key: &Key) -> bool {
@@ -426,9 +458,11 @@ impl Disk {
     /// Replaces the record of `key`, and updates the hash tree and the indexes. Returns the old record.
     fn replace_record(&mut self, key: &Key, record: Option<&Record>) -> Option<Record> {
         self.has_right_trees.set(false);
-        let empty = Record::default();
         let before = match record {
-            Some(record) => self.records.insert(key.clone(), record.clone()),
+            Some(record) => match self.records.get_mut(key) {
+                Some(stored) => Some(std::mem::replace(stored, record.clone())),
+                None => self.records.insert(key.clone(), record.clone()),
+            },
             None => self.records.remove(key),
         };
         let is_tombstone = |record: &Record| !record.siblings.is_found() && record.hints.is_empty();
@@ -437,9 +471,12 @@ impl Disk {
             (true, false) => _ = self.tombstones.remove(key),
             _ => {}
         }
-        let (old, new) = (before.as_ref().unwrap_or(&empty), record.unwrap_or(&empty));
+        let (old, new) = (before.as_ref().unwrap_or(&MISSING), record.unwrap_or(&MISSING));
         let tree = self.trees.entry(key.token().partition(self.partitions)).or_default();
-        tree.replace(key, &old.siblings, &new.siblings, self.partitions);
+        tree.is_right.set(false);
+        if !old.siblings.is_same_set(&new.siblings) {
+            tree.hashes.replace(key, &old.siblings, &new.siblings, self.partitions);
+        }
         for home in old.hints.iter().filter(|home| !new.hints.contains(home)) {
             if let Some(keys) = self.hint_index.get_mut(home) {
                 keys.remove(key);

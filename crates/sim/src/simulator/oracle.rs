@@ -401,7 +401,10 @@ impl Oracle {
         let Some(write) = snapshot.truth.of_request(*request) else { return };
         // A copy does not count if a fault has destroyed it since its node acknowledged the write.
         let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
-        let by: Vec<NodeId> = by.iter().filter(still_holds).copied().collect();
+        let by: Cow<'_, [NodeId]> = match by.iter().all(|node| still_holds(&node)) {
+            true => by.into(),
+            false => by.iter().filter(still_holds).copied().collect(),
+        };
         self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
         self.overlap.on_put_acknowledged(snapshot, (node, *request), key, write, &by);
         self.stale_reads.on_put_acknowledged(snapshot.truth, key, write);
@@ -456,7 +459,7 @@ impl Oracle {
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
             undo.on_update((snapshot, node + 1), key, incoming_writes, &change.siblings, &mut self.findings);
         }
-        self.listing.on_key_changed(key, snapshot.disk(name(node)).read(key).is_found());
+        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key).is_found());
         let is_done_twice = |version: &Version| self.once_per_request.is_done_twice(version.request);
         let states = (before, &change.siblings);
         self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);

@@ -326,6 +326,7 @@ impl Simulator<'_> {
     }
 
     /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
+    #[inline(always)]
     pub(super) fn submit(&mut self, node: u32, request: StorageRequest) {
         let spec = &self.scenario.disk;
         if spec.device.is_some() {
@@ -414,7 +415,7 @@ impl Simulator<'_> {
         if disk.is_damaged(key) && !matches!(update, Update::Salvage { .. }) {
             return Err(StorageError::Corrupt);
         }
-        let before = disk.read(key);
+        let before = disk.read(key).clone();
         let result = disk.apply(ticket, key, update);
         if let Ok(change) = &result {
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));

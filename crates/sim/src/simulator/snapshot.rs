@@ -152,7 +152,7 @@ impl Simulator<'_> {
 
     fn key_copies(&self, ring: &Ring) -> Vec<KeyCopies> {
         let copies = |key: &Key| {
-            let state = |process: &Process| process.disk.read(key);
+            let state = |process: &Process| process.disk.read(key).clone();
             let homes = ring.preference_list(key.token(), self.scenario.cluster.n);
             let mut digests: Vec<_> = homes
                 .homes()
@@ -212,7 +212,7 @@ impl Simulator<'_> {
         RecordState {
             role: role.into(),
             siblings: record.siblings.versions().iter().map(|version| self.version_state(version)).collect(),
-            is_durable: disk.durable(key) == record.siblings,
+            is_durable: *disk.durable(key) == record.siblings,
             counts_on: record.last_dot.map(|dot| dot.to_string()),
             owed_to: record.hints.iter().map(NodeId::to_string).collect(),
             disk_waits: self.pending_storage(node, key),

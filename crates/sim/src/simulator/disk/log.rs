@@ -3,6 +3,7 @@
 //! A batch of the journal contains only the numbers of its updates. This module keeps the updates themselves, each with
 //! the record that it replaced, to undo those that a restart does not find. Old ones are in tables, which lose nothing.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
 
 use cartwheel_core::Key;
@@ -32,7 +33,8 @@ pub struct LoggedUpdate {
 /// The journal, and the updates that are not in tables yet. See the [module](self).
 #[derive(Clone, Debug)]
 pub struct Log {
-    journal: Journal<Directory>,
+    /// The journal is created when it is first needed. Most copies of a disk never need it.
+    journal: OnceCell<Journal<Directory>>,
     /// The updates that are not in tables yet, in order. Updates of wiped keys are missing.
     recent: VecDeque<LoggedUpdate>,
     /// The number of the last update that has taken effect, and its ticket.
@@ -65,9 +67,8 @@ pub struct JournalContents {
 impl Log {
     /// Creates an empty journal for a disk that has applied `applied` updates. All of them are in tables.
     pub fn new(applied: u64) -> Self {
-        let journal = Journal::create(Directory::default(), 1, 0).expect("an empty folder has room");
         Self {
-            journal,
+            journal: OnceCell::new(),
             recent: VecDeque::new(),
             applied,
             written: applied,
@@ -81,6 +82,16 @@ impl Log {
             is_full: false,
             is_lying: false,
         }
+    }
+
+    fn journal(&self) -> &Journal<Directory> {
+        self.journal
+            .get_or_init(|| Journal::create(Directory::default(), 1, 0).expect("an empty folder has room"))
+    }
+
+    fn journal_mut(&mut self) -> &mut Journal<Directory> {
+        self.journal();
+        self.journal.get_mut().expect("the journal was just created")
     }
 
     /// Adds an update that has taken effect, and gives it the next number.
@@ -113,14 +124,18 @@ impl Log {
 
     /// Returns the updates that are not durable, according to the disk.
     pub fn unsynced(&self) -> impl DoubleEndedIterator<Item = &LoggedUpdate> {
-        let synced = self.recent.partition_point(|update| update.number <= self.synced);
-        self.recent.range(synced..)
+        self.recent.range(self.first_after(self.synced)..)
+    }
+
+    /// Returns the index in `recent` of the first update after `number`. Usually only the last few follow it.
+    fn first_after(&self, number: u64) -> usize {
+        self.recent.iter().rposition(|update| update.number <= number).map_or(0, |at| at + 1)
     }
 
     /// Begins to write after a restart. If the last batch may be only in the page cache, this writes it again. If the disk is
     /// full, nothing changes.
     pub fn begin(&mut self) -> Result<(), FileError> {
-        match self.journal.begin() {
+        match self.journal_mut().begin() {
             Ok(()) => {
                 if self.before_doubtful_batch.take().is_some() {
                     self.synced = self.written;
@@ -139,12 +154,13 @@ impl Log {
         if self.before_doubtful_batch.is_some() || is_syncing || self.applied == self.written {
             return Ok(false);
         }
-        let new = self.recent.partition_point(|update| update.number <= self.written);
+        let new = self.first_after(self.written);
         let wiped = self.recent.back().is_none_or(|update| update.number < self.applied);
         // Every batch contains the last number, because an empty frame has another meaning in the journal: it is a seal.
         let numbers =
             self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
-        let written = self.journal.write(|payload| {
+        let journal = self.journal.get_mut().expect("`begin` has created the journal");
+        let written = journal.write(|payload| {
             numbers.for_each(|number| payload.extend(number.to_le_bytes()));
         });
         match written {
@@ -161,9 +177,9 @@ impl Log {
             return Ok(None);
         }
         if fails {
-            self.journal.files_mut().fail_sync_after(0);
+            self.journal_mut().files_mut().fail_sync_after(0);
         }
-        self.journal.sync()?;
+        self.journal_mut().sync()?;
         self.synced = self.written;
         self.flush_if_needed();
         Ok(Some(self.written_ticket))
@@ -176,31 +192,31 @@ impl Log {
             let in_tables = self.recent.partition_point(|recent| recent.number <= update);
             self.recent.drain(..in_tables);
             // On a full disk this fails. The segments remain, and the next call tries again.
-            if self.journal.retire(segment).is_ok() {
+            if self.journal_mut().retire(segment).is_ok() {
                 self.flushing = None;
             }
-        } else if !self.is_lying && self.journal.last_sequence() >= self.in_tables.0 + BATCHES_MAX {
-            let (batch, update) = (self.journal.last_sequence(), self.synced);
-            self.flushing = self.journal.rotate().ok().map(|segment| (segment, batch, update));
+        } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.0 + BATCHES_MAX {
+            let (batch, update) = (self.journal().last_sequence(), self.synced);
+            self.flushing = self.journal_mut().rotate().ok().map(|segment| (segment, batch, update));
         }
     }
 
     pub fn set_full(&mut self, is_full: bool) {
         self.is_full = is_full;
-        let files = self.journal.files_mut();
+        let files = self.journal_mut().files_mut();
         let bytes = files.bytes();
         files.limit(is_full.then_some(bytes));
     }
 
     pub fn set_lying(&mut self, is_lying: bool) {
         self.is_lying = is_lying;
-        self.journal.files_mut().set_ignores_syncs(is_lying);
+        self.journal_mut().files_mut().set_ignores_syncs(is_lying);
     }
 
     /// Damages a random page of a random segment: flips a bit in its first bytes, or overwrites the page with zeros.
     pub fn damage_page(&mut self, draws: &mut Draws) {
         let Some(name) = self.draw_segment(draws) else { return };
-        self.journal.files_mut().damage(&name, |bytes| {
+        self.journal_mut().files_mut().damage(&name, |bytes| {
             let page = draws.below((bytes.len() / PAGE_BYTES) as u64) as usize * PAGE_BYTES;
             if draws.below(2) == 0 {
                 bytes[page..page + PAGE_BYTES].fill(0);
@@ -212,13 +228,13 @@ impl Log {
 
     pub fn lose_segment(&mut self, draws: &mut Draws) {
         if let Some(name) = self.draw_segment(draws) {
-            let files = self.journal.files_mut();
+            let files = self.journal_mut().files_mut();
             files.remove(&name).and_then(|()| files.sync_directory()).expect("it was there");
         }
     }
 
     fn draw_segment(&self, draws: &mut Draws) -> Option<String> {
-        let mut names = self.journal.files().list().unwrap_or_default();
+        let mut names = self.journal().files().list().unwrap_or_default();
         names.retain(|name| name.ends_with(".wal"));
         (!names.is_empty()).then(|| names.swap_remove(draws.below(names.len() as u64) as usize))
     }
@@ -226,7 +242,7 @@ impl Log {
     /// Returns the directory as a power cut leaves it. A disk with lying syncs has written the first part of the
     /// unsynced changes, up to a random point. Other disks can have lost any of them, in whole or in part.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
-        let files = self.journal.files();
+        let files = self.journal().files();
         let mut draw = |count| draws.below(count as u64) as usize;
         files.after_power_cut(match self.is_lying {
             true => PowerCut::First(draw(files.unsynced() + 1)),
@@ -236,7 +252,7 @@ impl Log {
 
     /// Returns the directory as a clean stop leaves it.
     pub fn directory(&self) -> Directory {
-        self.journal.files().clone()
+        self.journal().files().clone()
     }
 
     /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the page cache.
@@ -259,18 +275,18 @@ impl Log {
             updates.extend(numbers);
         })
         .expect("files in memory can be read");
-        self.journal = journal;
+        self.journal = OnceCell::from(journal);
         self.applied = updates.last().copied().unwrap_or(update).max(update);
         (self.written, self.synced, self.flushing) = (self.applied, self.applied, None);
         self.set_full(self.is_full);
         self.set_lying(self.is_lying);
-        self.before_doubtful_batch = (!self.journal.is_durable()).then_some(before_last_batch);
+        self.before_doubtful_batch = (!self.journal().is_durable()).then_some(before_last_batch);
         if self.before_doubtful_batch.is_some() {
             self.synced = self.applied.min(synced_max);
         }
         if damage.is_loss() {
             // If the disk is full, this fails, and the next restart reports the loss again.
-            drop(self.journal.acknowledge_losses());
+            drop(self.journal_mut().acknowledge_losses());
         }
         (std::mem::take(&mut self.recent), JournalContents { updates, damage })
     }

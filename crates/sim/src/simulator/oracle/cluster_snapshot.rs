@@ -2,7 +2,6 @@ use std::borrow::Cow;
 use std::cell::OnceCell;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::Bucket;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Node};
@@ -75,16 +74,14 @@ impl<'a> ClusterSnapshot<'a> {
         let Some(status) = process.and_then(|process| process.node.as_ref()).map(Node::status) else {
             return self.n;
         };
-        if status.cluster().props.is_empty() { self.n } else { status.effective_props(&Bucket::of(key)).n }
+        if status.cluster().props.is_empty() { self.n } else { status.effective_props_of_key(key).n }
     }
 
     /// Returns the homes that `node` asks for `key`.
-    pub fn read_homes(&self, node: NodeId, key: &Key) -> Vec<NodeId> {
+    pub fn read_homes(&self, node: NodeId, key: &Key) -> &'a [NodeId] {
         let n = self.replicas(node, key);
-        self.ring(node).map_or_else(
-            || self.homes(key).to_vec(),
-            |ring| ring.preference_list(key.token(), n).homes().to_vec(),
-        )
+        self.ring(node)
+            .map_or_else(|| self.homes(key), |ring| ring.read_homes(ring.partition(key.token()), n))
     }
 
     /// Returns the first `n` homes of `key` in each ring version that a response may be based on.
@@ -92,8 +89,9 @@ impl<'a> ClusterSnapshot<'a> {
         if n >= self.n {
             return Cow::Borrowed(self.homes(key));
         }
-        let placements = self.rings.versions.iter().map(|(ring, _)| ring.placement(key.token(), n));
-        Cow::Owned(placements.flat_map(|placement| placement.homes()).collect())
+        let rings = self.rings.versions.iter();
+        let sets = rings.flat_map(|(ring, _)| ring.write_home_sets(ring.partition(key.token()), n));
+        Cow::Owned(sets.flatten().copied().collect())
     }
 
     /// Returns the homes of `key` for each ring version that a response may be based on.
@@ -107,7 +105,7 @@ impl<'a> ClusterSnapshot<'a> {
     }
 
     /// Returns two copies of `key` for each disk of the cluster: the current state, and the one after a crash now.
-    pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, Siblings)> {
+    pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, &'a Siblings)> {
         let there = self.processes.iter().zip(1..).filter(|(process, _)| process.exists);
         there.flat_map(move |(process, node)| {
             [process.disk.read(key), process.disk.durable(key)].map(|held| (NodeId(node), held))

@@ -50,7 +50,8 @@ impl DataTypeOracle {
                 changes.iter().filter(|change| change.0.key == at).map(|change| &change.0).collect();
             let homes = ring.preference_list(key.token(), snapshot.n).homes().to_vec();
             let mut broken = |what: String| findings.add(Promise::Merged, || format!("at the end {what}"));
-            let held: Vec<Siblings> = homes.iter().map(|home| snapshot.disk(*home).read(key)).collect();
+            let held: Vec<Siblings> =
+                homes.iter().map(|home| snapshot.disk(*home).read(key).clone()).collect();
             let values: Vec<_> = held.iter().map(MergedValue::of_any).collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 broken(format!("the homes of {key} hold different values"));

@@ -19,7 +19,7 @@ pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
         let place = truth.of_version(version).and_then(|write| truth.place(write));
         place.is_some_and(|place| truth.known_to(truth.of_siblings(held)).contains(place))
     };
-    state.versions().iter().all(|version| has(version.dot) || knows(version))
+    held.is_same_set(state) || state.versions().iter().all(|version| has(version.dot) || knows(version))
 }
 
 /// Returns whether `held` contains `dot` or a version that has seen it. The clock of a data type is never pruned.
@@ -46,7 +46,7 @@ impl Claim<'_> {
     /// holds it.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self { node, key, state, since_ns } = *self;
-        let is_held_by = |node| covers(snapshot.truth, &snapshot.disk(node).durable(key), state);
+        let is_held_by = |node| covers(snapshot.truth, snapshot.disk(node).durable(key), state);
         is_held_by(node)
             || losses.is_lost_since(since_ns, node, key)
             || (losses.is_dropped_since(since_ns, node, key)
@@ -108,7 +108,7 @@ mod tests {
         let mut findings = Findings::new(Policy::KeepSiblings);
         let key = key();
         let claim = Claim { node: NodeId(2), key: &key, state: &state, since_ns: 1_000_000 };
-        let holds = |disk: &Disk| covers(&Truth::default(), &disk.durable(&key), &state);
+        let holds = |disk: &Disk| covers(&Truth::default(), disk.durable(&key), &state);
         check_acknowledgement(2_000_000, NodeId(1), claim, holds(&disk), &mut findings);
         assert_eq!(
             findings.examples(Promise::DurableAck),

@@ -100,7 +100,7 @@ impl HandoffOracle {
                 && (!outdated_disks.contains(&at) || node.is_some_and(|node| node.status().serves()))
         };
         for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
-            let older = snapshot.truth.of_siblings(&held).find(|write| {
+            let older = snapshot.truth.of_siblings(held).find(|write| {
                 let place = snapshot.truth.place(*write);
                 place.is_some_and(|place| superseded.contains(place)) && !may_return(*write)
             });
@@ -120,7 +120,7 @@ impl HandoffOracle {
             // A dropped record stays durable until the drop is synced, so only disks that still show the record count.
             if !process.disk.read(removal.key).is_empty() {
                 let durable = process.disk.durable(removal.key);
-                kept.join(&snapshot.truth.known_to(snapshot.truth.of_siblings(&durable)));
+                kept.join(&snapshot.truth.known_to(snapshot.truth.of_siblings(durable)));
             }
         }
         if let Some(write) = find_last_copy(snapshot, removal.state, acked, &kept) {
@@ -158,7 +158,7 @@ fn find_last_copy(
 fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
     let Removal { key, state, .. } = removal;
     let since_ns = snapshot.at_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
-    covers(snapshot.truth, &snapshot.disk(home).durable(key), state)
+    covers(snapshot.truth, snapshot.disk(home).durable(key), state)
         || Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
 }
 

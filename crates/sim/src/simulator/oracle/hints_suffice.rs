@@ -110,7 +110,7 @@ impl HintsSufficeOracle {
             let lacks = |home: &&NodeId| {
                 let held = snapshot.disk(**home).read(key);
                 !is_reaped
-                    && !snapshot.truth.known_to(snapshot.truth.of_siblings(&held)).contains(place)
+                    && !snapshot.truth.known_to(snapshot.truth.of_siblings(held)).contains(place)
                     && !self.refused_hints.contains(&(**home, key.clone()))
             };
             if let Some(home) = ring.preference_list(key.token(), snapshot.n).homes().iter().find(lacks) {

@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Entry, Part, Query};
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::Bucket;
 use cartwheel_core::{Key, Node};
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
@@ -52,18 +51,13 @@ impl ListingOracle {
         match op {
             CoverageOp::Begin(listing) => {
                 let query = listing.query.clone();
-                let disks = snapshot.processes.iter().map(|process| &process.disk);
-                let keys: BTreeSet<&Key> = disks.flat_map(|disk| disk.keys()).collect();
-                let keys = keys.into_iter().filter(|key| matches_query(&query, key));
-                let permitted: BTreeSet<Key> = keys
-                    .filter(|key| snapshot.copies(key).any(|(_, copy)| copy.is_found()))
-                    .cloned()
-                    .collect();
+                let permitted = found_keys(snapshot, &query);
                 // Either the current or the synced state can be a delete that the other one does not have.
-                let holds = |home: &NodeId, key: &Key| {
-                    let disk = snapshot.disk(*home);
-                    disk.read(key).is_found() && disk.durable(key).is_found()
-                };
+                let held: Vec<Vec<&Key>> = (snapshot.processes.iter())
+                    .map(|process| process.disk.found_keys().filter(|(_, is_durable)| *is_durable))
+                    .map(|keys| keys.map(|(key, _)| key).collect())
+                    .collect();
+                let holds = |home: &NodeId, key: &Key| held[home.0 as usize - 1].binary_search(&key).is_ok();
                 let is_required = |key: &&Key| snapshot.homes(key).iter().all(|home| holds(home, key));
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let running = ActiveListing {
@@ -106,10 +100,10 @@ impl ListingOracle {
         }
     }
 
-    /// A node has updated its record of `key`. If `is_found` is set, the record now has a value.
-    pub fn on_key_changed(&mut self, key: &Key, is_found: bool) {
+    /// A node has updated its record of `key`. `is_found` returns whether the record now has a value.
+    pub fn on_key_changed(&mut self, key: &Key, is_found: impl Fn() -> bool) {
         for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
-            if is_found {
+            if is_found() {
                 running.permitted.insert(key.clone());
             } else {
                 running.required.remove(key);
@@ -152,11 +146,11 @@ impl ActiveListing {
         findings: &mut Findings,
     ) {
         let returned: BTreeSet<&[u8]> = self.returned.iter().map(|entry| &entry.key[..]).collect();
-        let name = |key: &Key| match &self.query {
-            Query::Buckets { .. } => key.bucket().to_vec(),
-            _ => key.key().to_vec(),
+        let name: fn(&Key) -> &[u8] = match &self.query {
+            Query::Buckets { .. } => Key::bucket,
+            _ => Key::key,
         };
-        if let Some(missing) = self.required.iter().find(|key| !returned.contains(&name(key)[..])) {
+        if let Some(missing) = self.required.iter().find(|key| !returned.contains(name(key))) {
             findings.add(Promise::ListingTruth, || {
                 self.describe(
                     snapshot,
@@ -165,14 +159,14 @@ impl ActiveListing {
                 )
             });
         }
-        let lacks = |key: &&Key| asks_first_homes && !returned.contains(&name(key)[..]);
+        let lacks = |key: &&Key| asks_first_homes && !returned.contains(name(key));
         if let Some(missing) = self.required_of_first_homes.iter().find(lacks) {
             findings.add(Promise::ListingTruth, || {
                 let what = "which its first home held all the time, and its bucket may have got more homes";
                 self.describe(snapshot, node, &format!("lacks {missing}, {what}"))
             });
         }
-        let permitted: BTreeSet<Vec<u8>> = self.permitted.iter().map(name).collect();
+        let permitted: BTreeSet<&[u8]> = self.permitted.iter().map(name).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
             let unexpected = unexpected.escape_ascii().to_string();
             findings.add(Promise::ListingTruth, || {
@@ -185,6 +179,19 @@ impl ActiveListing {
         let (from, to) = (seconds(self.began_ns), seconds(snapshot.at_ns));
         format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", self.query)
     }
+}
+
+/// Returns the stored keys of `query` that have a value on a disk of the cluster, now or after a crash.
+fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
+    let is_stored = |key: &Key| snapshot.processes.iter().any(|process| process.disk.record(key).is_some());
+    let mut keys: Vec<&Key> = Vec::new();
+    for disk in snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk) {
+        keys.extend(disk.found_keys().map(|(key, _)| key));
+        keys.extend(disk.unsynced_keys().filter(|key| disk.durable(key).is_found() && is_stored(key)));
+    }
+    keys.sort_unstable();
+    keys.dedup();
+    keys.into_iter().filter(|key| matches_query(query, key)).cloned().collect()
 }
 
 /// Returns the keys that a listing at `node` must get from their first homes. There are none if `node` cannot ask a
@@ -202,7 +209,7 @@ fn keys_of_first_homes(
     }
     let (cluster, suspected) = (status.cluster(), status.suspected());
     let has_changed =
-        |key: &Key| cluster.props.get(&Bucket::of(key)).is_some_and(|register| register.count > 1);
+        |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));
     let is_asked = |home: &NodeId| !suspected.contains(home) && !cluster.is_gone(*home);
     let is_held =
         |key: &Key| snapshot.first_homes(key, 1).iter().all(|home| is_asked(home) && holds(home, key));
@@ -212,6 +219,6 @@ fn keys_of_first_homes(
 fn matches_query(query: &Query, key: &Key) -> bool {
     match query {
         Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
-        Query::Keys { bucket, .. } | Query::Index { bucket, .. } => Bucket::of(key) == *bucket,
+        Query::Keys { bucket, .. } | Query::Index { bucket, .. } => bucket.contains(key),
     }
 }

@@ -75,7 +75,7 @@ impl OncePerRequestOracle {
         *count += 1;
         let (start, count) = (self.starts.get(&node).copied().unwrap_or(0), *count);
         let now = DotRecord { at_ns, node, start, count, dot };
-        let made = self.dots.get_or_insert_with(request, Vec::new);
+        let made = self.dots.get_or_insert_with(request, || Vec::with_capacity(1));
         let earlier = made.iter().find(|made| {
             (made.node, made.start) == (now.node, now.start)
                 && now.count - made.count <= REQUESTS_REMEMBERED

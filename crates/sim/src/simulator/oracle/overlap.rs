@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::ring::{Partition, PreferenceList, Ring, RingVersion};
+use cartwheel_core::ring::{Partition, Ring, RingVersion};
 use cartwheel_core::{Answer, Key};
 
 use super::reaped_tombstones::ReapedTombstones;
@@ -76,8 +76,8 @@ impl OverlapOracle {
         let (Some(place), false) = (snapshot.truth.place(write), self.is_contested) else { return };
         let n = snapshot.replicas(node, key);
         let sets =
-            [then, now].into_iter().flat_map(|ring| write_home_sets(ring, ring.partition(key.token()), n));
-        let homes = sets.map(|set| count_homes(set.homes(), by)).min().unwrap_or(0);
+            [then, now].into_iter().flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n));
+        let homes = sets.map(|set| count_homes(set, by)).min().unwrap_or(0);
         // A pending get keeps the set of writes that were acknowledged when it began.
         let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
         if acked.n != n {
@@ -108,12 +108,11 @@ impl OverlapOracle {
             return;
         };
         let partition = now.partition(get.key.token());
-        let read = |ring: &Ring| ring.partition_preference_list(partition, get.acked.n);
-        let homes =
-            [&get.ring, now].map(|ring| count_homes(read(ring).homes(), &answer.by)).into_iter().min();
+        let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
+        let homes = count(&get.ring).min(count(now));
         let mut shown = snapshot.truth.known_to(snapshot.truth.of_siblings(&answer.siblings));
         reaped_tombstones.optional_writes(&get.key).into_iter().for_each(|optional| shown.join(optional));
-        let Some(write) = get.acked.find_missing(snapshot, &shown, homes.unwrap_or(0)) else { return };
+        let Some(write) = get.acked.find_missing(snapshot, &shown, homes) else { return };
         findings.add(Promise::Overlap, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
@@ -213,12 +212,6 @@ fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTree
     (readers.clone(), &readers | &oldest)
 }
 
-/// Returns the sets of homes that a put must reach. There are two while the partition changes its owners.
-fn write_home_sets(ring: &Ring, partition: Partition, n: u8) -> impl Iterator<Item = PreferenceList> {
-    let placement = ring.partition_placement(partition, n);
-    [Some(placement.list), placement.joint].into_iter().flatten()
-}
-
 fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {
     by.iter().filter(|node| homes.contains(node)).count()
 }
@@ -226,9 +219,8 @@ fn count_homes(homes: &[NodeId], by: &[NodeId]) -> usize {
 /// Finds a partition in which a get by `reader` can miss a put by `writer`.
 fn find_gap(reader: &Ring, writer: &Ring, n: u8) -> Option<Partition> {
     (0..reader.partitions()).map(Partition).find(|partition| {
-        let read = reader.partition_preference_list(*partition, n);
-        !write_home_sets(writer, *partition, n)
-            .any(|set| set.homes().iter().all(|home| read.homes().contains(home)))
+        let read = reader.read_homes(*partition, n);
+        !writer.write_home_sets(*partition, n).any(|set| set.iter().all(|home| read.contains(home)))
     })
 }
 

@@ -185,7 +185,7 @@ impl QuorumOracle {
             needs.total = needs.total.min(first_total);
         }
         let dot = answer.dot?;
-        let earlier = self.responses.get_or_insert_with(request, Vec::new);
+        let earlier = self.responses.get_or_insert_with(request, || Vec::with_capacity(1));
         if earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
             return None;
         }

@@ -65,7 +65,12 @@ impl ReapedTombstones {
         findings: &mut Findings,
     ) {
         let Some(known) = self.keys.get_mut(key) else { return };
-        known.update_reaped(snapshot, &snapshot.copies(key).map(|(_, held)| held).collect::<Vec<_>>());
+        if !known.partly_reaped.is_empty() {
+            known.update_reaped(
+                snapshot,
+                &snapshot.copies(key).map(|(_, held)| held.clone()).collect::<Vec<_>>(),
+            );
+        }
         let found =
             [incoming, after].into_iter().find_map(|state| known.find_returned(snapshot, state, &may_return));
         if let Some(write) = found {

@@ -88,8 +88,8 @@ impl RegularOracle {
         reaped_tombstones.optional_writes(&get.key).into_iter().for_each(|optional| shown.join(optional));
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
-        let by: Vec<NodeId> = answer.by.iter().copied().filter(|home| asked.contains(home)).collect();
-        let Some((write, home)) = get.find_missing(snapshot, &shown, &by) else { return };
+        let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
+        let Some((write, home)) = get.find_missing(snapshot, &shown, has_answered) else { return };
         findings.add(Promise::Regular, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
@@ -127,9 +127,9 @@ impl PendingGet {
         &self,
         snapshot: &ClusterSnapshot<'_>,
         shown: &WriteSet,
-        by: &[NodeId],
+        has_answered: impl Fn(&NodeId) -> bool,
     ) -> Option<(WriteId, NodeId)> {
-        self.acked.iter().filter(|(home, _)| by.contains(home)).find_map(|(home, acked)| {
+        self.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
             let place = acked.writes.without(shown).next()?;
             Some((snapshot.truth.write_at(acked.example?, place)?, *home))
         })

@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::membership::{Cluster, MemberStatus};
+use cartwheel_core::membership::{Cluster, Members};
 
 use super::{ClusterSnapshot, Findings, Promise, name, seconds};
 
@@ -32,21 +32,12 @@ pub struct RingConvergeOracle {
 struct MembershipView {
     start: u32,
     epoch: u64,
-    statuses: BTreeMap<NodeId, MemberStatus>,
-    boots: BTreeMap<(NodeId, StoreId), u64>,
+    members: Members,
 }
 
 impl MembershipView {
     fn of(start: u32, cluster: &Cluster) -> Self {
-        let boots = cluster.members.iter().flat_map(|(node, member)| {
-            member.boots.iter().map(|(store, boot)| ((*node, *store), boot.number))
-        });
-        Self {
-            start,
-            epoch: cluster.ring.epoch().0,
-            statuses: cluster.members.iter().map(|(node, member)| (*node, member.status)).collect(),
-            boots: boots.collect(),
-        }
+        Self { start, epoch: cluster.ring.epoch().0, members: cluster.members.clone() }
     }
 
     /// Describes the first value that is lower than in `before`. A crash may lose recent changes, which is allowed.
@@ -57,14 +48,18 @@ impl MembershipView {
         if self.epoch < before.epoch {
             return Some(format!("the ring went from epoch {} back to {}", before.epoch, self.epoch));
         }
-        let status = before.statuses.iter().find(|(node, status)| self.statuses.get(node) < Some(status));
-        if let Some((node, status)) = status {
-            let now = self.statuses.get(node).map_or("unknown".into(), ToString::to_string);
-            return Some(format!("{node} was {status} and is {now}"));
+        let status = |node: &NodeId| self.members.get(node).map(|member| member.status);
+        if let Some((node, member)) =
+            before.members.iter().find(|(node, member)| status(node) < Some(member.status))
+        {
+            let now = status(node).map_or("unknown".into(), |status| status.to_string());
+            return Some(format!("{node} was {} and is {now}", member.status));
         }
-        let ((node, _), boot) =
-            before.boots.iter().find(|(store, boot)| self.boots.get(store) < Some(boot))?;
-        Some(format!("boot {boot} of {node} is not known any more"))
+        before.members.iter().find_map(|(node, member)| {
+            let number = |store| Some(self.members.get(node)?.boots.get(store)?.number);
+            let (_, boot) = member.boots.iter().find(|(store, boot)| number(*store) < Some(boot.number))?;
+            Some(format!("boot {} of {node} is not known any more", boot.number))
+        })
     }
 }
 
@@ -105,6 +100,10 @@ impl RingConvergeOracle {
     }
 
     pub fn record_departures(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let mut running = snapshot.processes.iter().filter_map(|process| process.node.as_ref());
+        if !running.any(|node| node.status().cluster().members.has_gone()) {
+            return;
+        }
         let all = serving_nodes(snapshot);
         let Some((_, first)) = all.first() else { return };
         let gone = first.members.iter().filter(|(_, member)| member.status.is_gone()).map(|(node, _)| *node);
@@ -152,7 +151,7 @@ fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cartwheel_core::membership::LastBoot;
+    use cartwheel_core::membership::{LastBoot, MemberStatus};
     use cartwheel_core::ring::Ring;
 
     fn cluster(change: impl FnOnce(&mut Cluster)) -> Cluster {

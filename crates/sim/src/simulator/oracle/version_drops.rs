@@ -44,7 +44,10 @@ impl VersionDrops {
         incoming: &[Version],
         after: &Siblings,
     ) {
-        for version in before.versions().iter().chain(incoming) {
+        // The result of an update is mostly one of the two states themselves.
+        let states =
+            [before.versions(), incoming].into_iter().filter(|state| !std::ptr::eq(*state, after.versions()));
+        for version in states.flatten() {
             if after.versions().iter().any(|kept| kept.dot == version.dot) {
                 continue;
             }

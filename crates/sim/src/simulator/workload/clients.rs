@@ -409,7 +409,7 @@ impl Clients {
             self.truth.mark_acknowledged(id);
         }
         let deletes = value == Value::Tombstone;
-        let key = self.keyspace.keys()[key].to_string();
+        let key = self.keyspace.name(key).to_owned();
         let client = client as u32 + 1;
         let seen = seen.writes;
         self.history.record(Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by });

@@ -10,6 +10,8 @@ use crate::simulator::streams::{Component, Stream, Streams};
 #[derive(Debug)]
 pub struct Keyspace {
     keys: Vec<Key>,
+    /// The name of each key in the history.
+    names: Vec<String>,
     /// The number of keys that exist. They are the first ones in `keys`.
     existing: usize,
     /// The index of the key that was inserted last.
@@ -42,11 +44,22 @@ impl Keyspace {
             let key = format!("{}-{number}", spec.kind.noun());
             Key::new(spec.kind.bucket(number % spec.buckets).as_bytes(), key.as_bytes())
         };
-        Self { keys: (0..spec.keys).map(name).collect(), existing, newest: existing - 1, chooser }
+        let keys: Vec<Key> = (0..spec.keys).map(name).collect();
+        Self {
+            names: keys.iter().map(Key::to_string).collect(),
+            keys,
+            existing,
+            newest: existing - 1,
+            chooser,
+        }
     }
 
     pub fn keys(&self) -> &[Key] {
         &self.keys
+    }
+
+    pub fn name(&self, key: usize) -> &str {
+        &self.names[key]
     }
 
     pub fn existing(&self) -> usize {

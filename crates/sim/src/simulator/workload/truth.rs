@@ -47,43 +47,61 @@ struct WriteRecord {
 
 /// A set of writes of one key. Each write is represented by its index among the writes of the key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WriteSet(Vec<u64>);
+pub struct WriteSet {
+    /// The first words of the bit set. Most keys have so few writes that their sets need no allocation.
+    first: [u64; WriteSet::FIRST_WORDS],
+    rest: Vec<u64>,
+}
 
 impl WriteSet {
+    const FIRST_WORDS: usize = 4;
+
     /// Adds the write with the index `place` (see [`Truth::place`]).
     pub fn insert(&mut self, place: usize) {
-        let word = place / 64;
-        if self.0.len() <= word {
-            self.0.resize(word + 1, 0);
+        let bit = 1 << (place % 64);
+        let Some(word) = (place / 64).checked_sub(Self::FIRST_WORDS) else {
+            self.first[place / 64] |= bit;
+            return;
+        };
+        if self.rest.len() <= word {
+            self.rest.resize(word + 1, 0);
         }
-        self.0[word] |= 1 << (place % 64);
+        self.rest[word] |= bit;
     }
 
     /// Returns whether the set contains the write with the index `place` (see [`Truth::place`]).
     pub fn contains(&self, place: usize) -> bool {
-        self.0.get(place / 64).is_some_and(|word| word >> (place % 64) & 1 == 1)
+        self.word(place / 64) >> (place % 64) & 1 == 1
     }
 
     /// Adds all writes of `other`.
     pub fn join(&mut self, other: &Self) {
-        if self.0.len() < other.0.len() {
-            self.0.resize(other.0.len(), 0);
+        if self.rest.len() < other.rest.len() {
+            self.rest.resize(other.rest.len(), 0);
         }
-        self.0.iter_mut().zip(&other.0).for_each(|(word, more)| *word |= more);
+        self.first.iter_mut().zip(&other.first).for_each(|(word, more)| *word |= more);
+        self.rest.iter_mut().zip(&other.rest).for_each(|(word, more)| *word |= more);
     }
 
     /// Returns whether `other` contains all writes of this set.
     pub fn is_within(&self, other: &Self) -> bool {
-        self.0.iter().enumerate().all(|(at, word)| word & !other.0.get(at).unwrap_or(&0) == 0)
+        self.words().all(|(at, word)| word & !other.word(at) == 0)
     }
 
     /// Returns the writes that are not in `other`.
     pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
-        let words = self.0.iter().enumerate().map(|(at, word)| (at, word & !other.0.get(at).unwrap_or(&0)));
-        let left: Vec<(usize, u64)> = words.filter(|(_, word)| *word != 0).collect();
-        left.into_iter().flat_map(|(at, word)| {
+        let left = self.words().map(|(at, word)| (at, word & !other.word(at))).filter(|(_, word)| *word != 0);
+        left.flat_map(|(at, word)| {
             (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit)
         })
+    }
+
+    fn word(&self, at: usize) -> u64 {
+        self.first.get(at).or_else(|| self.rest.get(at - Self::FIRST_WORDS)).copied().unwrap_or(0)
+    }
+
+    fn words(&self) -> impl Iterator<Item = (usize, u64)> {
+        self.first.iter().chain(&self.rest).copied().enumerate()
     }
 }
 
@@ -262,5 +280,22 @@ mod tests {
         [0, 63, 64, 300].into_iter().for_each(|place| set.insert(place));
         assert!(set.contains(300) && !set.contains(299) && !set.contains(1_000));
         assert_eq!(set.without(&WriteSet::default()).collect::<Vec<_>>(), [0, 63, 64, 300]);
+    }
+
+    quickcheck::quickcheck! {
+        fn a_write_set_behaves_like_a_set_of_numbers(a: Vec<u16>, b: Vec<u16>) -> bool {
+            let [a, b] = [a, b].map(|places| places.iter().map(|place| usize::from(place % 600)).collect::<BTreeSet<_>>());
+            let set = |places: &BTreeSet<usize>| {
+                let mut set = WriteSet::default();
+                places.iter().for_each(|place| set.insert(*place));
+                set
+            };
+            let (ours, theirs, mut both) = (set(&a), set(&b), set(&a));
+            both.join(&theirs);
+            (0..700).all(|place| ours.contains(place) == a.contains(&place))
+                && ours.without(&theirs).eq(a.difference(&b).copied())
+                && (ours.is_within(&theirs), ours.is_within(&both)) == (a.is_subset(&b), true)
+                && both == set(&(&a | &b))
+        }
     }
 }

@@ -21,7 +21,9 @@ impl Clients {
     }
 
     fn view(&self, shown: &Answer) -> KeyView {
-        KeyView { context: shown.context(), writes: self.truth.of_siblings(&shown.siblings).collect() }
+        let mut view = KeyView { context: shown.context(), ..KeyView::default() };
+        view.writes.extend(self.truth.of_siblings(&shown.siblings));
+        view
     }
 
     /// Deletes the key, or merges the versions that were read and changes the result.
