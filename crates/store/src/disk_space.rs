@@ -153,7 +153,7 @@ mod tests {
         assert!(!disk_space.has_free(0));
         // The free space is between half of the reserve and the whole reserve, even if other programs use the disk
         // meanwhile.
-        disk_space.keep_free(free(&disk_space.dir).expect("a disk") / 2 * 3);
+        disk_space.keep_free(measure(&disk_space.dir).expect("a disk").free / 2 * 3);
         assert_eq!(disk_space.allowed_updates(0), AllowedUpdates::Deletes);
         assert!(disk_space.has_free(0));
         disk_space.keep_free(1);

@@ -199,8 +199,7 @@ impl Gossip {
         let now = Arc::clone(&cx.env.cluster);
         let mut has_status_changed = false;
         for (node, known, member) in now.members.changed_since(&before.members) {
-            if node != me && known.is_none_or(|known| known.contact.value.cmp(&member.contact.value).is_ne())
-            {
+            if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
                 cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
             }
             if known.is_none_or(|known| known.status != member.status) {
