@@ -41,10 +41,10 @@ pub struct Args {
     requests: RequestOptions,
     #[command(flatten)]
     pace: Pace,
-    /// The bucket for the records. Records that already exist are not written again. Default: a new bucket.
+    /// The bucket for the records. Records that already exist are not written again. By default, a new bucket is used.
     #[arg(long, value_parser = url_safe_name)]
     bucket: Option<String>,
-    /// The type of the bucket.
+    /// The bucket type whose properties apply to the records.
     #[arg(long, value_parser = url_safe_name)]
     bucket_type: Option<String>,
     /// Do not load records, because --bucket contains them since an earlier run.
@@ -53,7 +53,8 @@ pub struct Args {
     /// The maximum time for loading the records. The run then uses the records that were loaded.
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = parse_duration)]
     load_time_max: Duration,
-    /// The ids of the server processes whose CPU time is measured. Default: the processes that listen at the target's ports.
+    /// The ids of the server processes whose CPU time is measured. By default, these are the processes that listen at
+    /// the target's ports.
     #[arg(long, value_delimiter = ',', conflicts_with = "compare", value_parser = value_parser!(i32).range(1..))]
     pid: Vec<i32>,
     /// The percentage of operations that may fail. If more fail, the exit status is 1.
@@ -72,7 +73,8 @@ struct RequestOptions {
     /// The mix of operations: a YCSB workload from a to f, or shares of read, update, insert, scan and modify, such as read=90,update=10.
     #[arg(long, short, default_value = "a")]
     workload: Workload,
-    /// The distribution of requests over the records: uniform, zipfian, latest or sequential. Default: the one of the workload.
+    /// The distribution of requests over the records: uniform, zipfian, latest or sequential. By default, the workload
+    /// decides.
     #[arg(long)]
     keys: Option<Popularity>,
     /// The size of values in bytes: 1024, 100..=2000 (evenly distributed), or 100:9,100000:1 (nine of ten values have 100 bytes).
@@ -97,7 +99,7 @@ struct Pace {
     /// The number of operations that are due per second. By default, each client sends its next request when it receives a response.
     #[arg(long, value_parser = rate)]
     rate: Option<f64>,
-    /// The duration of the measurement.
+    /// The time for which requests are measured, after the warm-up.
     #[arg(long, short, value_name = "TIME", default_value = "10s", value_parser = parse_duration)]
     duration: Duration,
     /// The duration of the warm-up, which is not measured. With --compare, each burst has a warm-up.

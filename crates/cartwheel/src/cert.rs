@@ -25,7 +25,7 @@ pub enum Command {
     Authority {
         /// The directory for the files of the authority.
         dir: PathBuf,
-        /// The validity in days.
+        /// The number of days until the certificate of the authority expires.
         #[arg(long, default_value_t = AUTHORITY_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
         days: u32,
     },
@@ -41,7 +41,7 @@ pub enum Command {
     },
     /// Create a certificate for a client: `NAME.pem` and `NAME.key`.
     Client {
-        /// The name of the user.
+        /// The user as whom the client authenticates with this certificate.
         name: String,
         #[command(flatten)]
         files: Files,
@@ -53,7 +53,7 @@ pub struct Files {
     /// The directory with the files of the certificate authority.
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
-    /// The validity in days.
+    /// The number of days until the certificate expires.
     #[arg(long, default_value_t = CERTIFICATE_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
     /// The directory for the new files.

@@ -49,7 +49,7 @@ enum Command {
     },
     /// Stage a member to leave. It then hands its data over to the other members.
     Leave {
-        /// The member.
+        /// The member that is to leave the cluster.
         name: String,
     },
     /// Stage the replacement of a member by a new node, which takes over exactly the partitions of the member.
@@ -70,7 +70,7 @@ enum Command {
     },
     /// Stage a new weight or zone for a member.
     Set {
-        /// The member.
+        /// The member whose weight or zone is to change.
         name: String,
         #[command(flatten)]
         share: Share,
@@ -99,7 +99,7 @@ enum Command {
     Ring,
     /// Copy the data of the node into its directory for backups. The node keeps serving requests.
     Backup {
-        /// The name of the backup.
+        /// The name under which the copy is stored in the directory for backups.
         name: String,
     },
 }
@@ -184,7 +184,7 @@ async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> R
     Ok(alive.map(|member| member.name).filter(|name| dead.contains(&name)).collect())
 }
 
-/// Shows the plan, and then commits exactly this plan. Fails if the user expected another one.
+/// Shows the plan, and then commits exactly this plan. It fails if the user expected another one.
 async fn commit(client: &Client, json: bool, expected: Option<String>) -> Result<ExitCode, String> {
     let plan = client.plan().await?.plan.ok_or("nothing is prepared")?;
     if let Some(expected) = expected.filter(|expected| *expected != plan.plan) {

@@ -13,7 +13,7 @@ pub enum Command {
     /// Check whether a node would start with each of these files, and print the errors.
     ///
     /// A certificate that peers or clients would refuse is an error too. Settings from the environment, such as CARTWHEEL_SET_HTTP, apply in
-    /// the same way as for a node. Exit status: 0 if all files are valid, 2 if any file is not.
+    /// the same way as for a node. The exit status is 0 if all files are valid, and 2 if any file is not.
     Check {
         /// The configuration files (TOML).
         #[arg(required = true)]

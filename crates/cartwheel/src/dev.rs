@@ -21,13 +21,13 @@ use crate::signals::{stop_signal, terminal_closed};
 pub struct Args {
     #[command(subcommand)]
     command: Option<Command>,
-    /// The number of nodes. Default: 3, or the number of nodes in the existing cluster.
+    /// The number of nodes. The default is 3, or the number of nodes in the existing cluster.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..=64))]
     nodes: Option<u16>,
     #[command(flatten)]
     data: Data,
-    /// The HTTP port of the first node. Default: 8098, or the port of the existing cluster. The ports of the next nodes follow in steps of
-    /// 10. The port for protocol buffers is 11 below the HTTP port.
+    /// The HTTP port of the first node. The default is 8098, or the port of the existing cluster. The ports of the next
+    /// nodes follow in steps of 10. The port for protocol buffers is 11 below the HTTP port.
     #[arg(long)]
     http_port: Option<u16>,
     /// Use TLS between nodes and for clients, with a certificate authority for this cluster. A cluster that was created with TLS always
@@ -154,7 +154,7 @@ impl Cluster<'_> {
         Child::spawn(index, node, self.exited.clone()).map_err(|error| format!("{}: {error}", node.name))
     }
 
-    /// Reports nodes that die, and restarts them if `restart` is true. Returns when no node is left.
+    /// Reports nodes that die, and restarts them if `restart` is true. It returns when no node is left.
     async fn watch_exits(&mut self, exits: &mut mpsc::UnboundedReceiver<Exit>, restart: bool) {
         while self.children.iter().any(Option::is_some) {
             let Some(Exit { index, pid, how }) = exits.recv().await else { return };
@@ -179,7 +179,7 @@ impl Cluster<'_> {
         );
     }
 
-    /// Asks all nodes to stop, and waits until they have stopped. Kills those that take too long.
+    /// Asks all nodes to stop, and waits until they have stopped. It kills those that take too long.
     async fn stop(&mut self, exits: &mut mpsc::UnboundedReceiver<Exit>) {
         self.children.iter().flatten().for_each(|child| child.signal(Signal::TERM));
         let all_stopped = async {

@@ -21,8 +21,8 @@ pub fn directory(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-/// Checks that the file can be written later, and creates its parent directories if necessary. Deletes an old file, because it could be
-/// mistaken for the result if this process is killed.
+/// Checks that the file can be written later, and creates its parent directories if necessary. The function deletes an
+/// old file, because it could be mistaken for the result if this process is killed.
 pub fn prepare(path: &Path) -> Result<(), String> {
     let opened = fs::create_dir_all(directory(path))
         .and_then(|()| File::options().create(true).append(true).open(path));

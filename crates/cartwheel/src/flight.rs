@@ -57,7 +57,8 @@ impl PlacedBoot {
         self.begins_ns.saturating_add(passed)
     }
 
-    /// Converts a position on the time axis to the monotonic clock of the boot. Returns `None` if the boot began later.
+    /// Converts a position on the time axis to the monotonic clock of the boot. It returns `None` if the boot began
+    /// later.
     fn to_boot_clock(&self, at_ns: u64) -> Option<Instant> {
         let passed = at_ns.checked_sub(self.begins_ns)?;
         Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))

@@ -42,7 +42,7 @@ pub struct Args {
     /// Start no further seed after this time, such as 10m.
     #[arg(long, value_parser = humantime::parse_duration)]
     budget: Option<Duration>,
-    /// The number of threads. Default: all cores. It does not affect the findings.
+    /// The number of threads. By default, all cores are used. The number does not affect the findings.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
     /// Continue after a seed has failed, and report all seeds that fail.
@@ -165,8 +165,8 @@ fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
     Ok(())
 }
 
-/// Shrinks the scenario of a failure, and writes the result to a file. Returns `None` if the run fails only because an expected event did
-/// not happen: such a failure cannot be shrunk.
+/// Shrinks the scenario of a failure, and writes the result to a file. It returns `None` if the run fails only because
+/// an expected event did not happen: such a failure cannot be shrunk.
 fn shrink_failure(
     args: &Args,
     scenario: Option<&Scenario>,

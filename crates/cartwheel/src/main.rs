@@ -45,7 +45,8 @@ enum Command {
     Serve(serve::Args),
     /// Run a test cluster on this machine, with one process for each node.
     ///
-    /// Exit status: 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all nodes that it started have died, 2 if the cluster could not be started.
+    /// The exit status is 0 after SIGTERM, SIGHUP or Ctrl-C, 1 if all nodes that it started have died, and 2 if the
+    /// cluster could not be started.
     Dev(dev::Args),
     /// Show the state of a cluster, and change its members.
     Cluster(cluster::Args),
@@ -64,8 +65,8 @@ enum Command {
     Config(config::Command),
     /// Restore the data of a node from a backup.
     ///
-    /// Copies a backup (from `cartwheel cluster backup`) into the data directory of a node. The node must not run, and must not have any
-    /// data.
+    /// The command copies a backup (from `cartwheel cluster backup`) into the data directory of a node. The node must
+    /// not run, and must not have any data.
     ///
     /// To restore one node of a running cluster, do not use a backup: start the node with an empty disk, and it fetches its data from the
     /// other nodes. To restore a whole cluster, restore every node before you start any of them.

@@ -20,7 +20,8 @@ use crate::sim::flaws;
     after_help = "Exit status: 0 if the expected oracles and the swarm find each planted bug, 1 if not, 2 on bad input."
 )]
 pub struct Args {
-    /// The directory with the scenarios of the planted bugs, or the built-in folder `judges`. Default: the built-in folder `museum`.
+    /// The directory with the scenarios of the planted bugs, or the built-in folder `judges`. The default is the
+    /// built-in folder `museum`.
     #[arg(long, value_name = "DIR")]
     scenarios: Option<PathBuf>,
     /// Plant only this bug.

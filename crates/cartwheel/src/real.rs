@@ -19,14 +19,14 @@ pub struct Args {
     /// The scenario files (TOML), or the names of built-in scenarios. They run one after the other.
     #[arg(required = true)]
     scenarios: Vec<PathBuf>,
-    /// The seed for clients and faults. Default: the seed in the file, or 1.
+    /// The seed for clients and faults. The default is the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     /// The number of runs of each scenario. Each run uses the next seed.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
     times: u64,
-    /// The directory for the configurations, logs and data of the nodes, which must be empty or new. Default: a temporary directory, which
-    /// is kept if a run fails.
+    /// The directory for the configurations, logs and data of the nodes, which must be empty or new. The default is a
+    /// temporary directory, which is kept if a run fails.
     #[arg(long)]
     dir: Option<PathBuf>,
     /// Run clients and faults for this time instead of the duration in the scenario. The run then does not check whether the expected
@@ -36,7 +36,7 @@ pub struct Args {
     /// Run all nodes on 127.0.0.1, without network namespaces.
     #[arg(long)]
     loopback: bool,
-    /// The binary for the nodes. Default: this binary.
+    /// The binary for the nodes. The default is this binary.
     #[arg(long, value_name = "BINARY")]
     binary: Option<PathBuf>,
     /// Start the nodes with this binary first, to test an upgrade. Nodes that restart then use the other binary.

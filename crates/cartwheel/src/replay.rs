@@ -26,17 +26,17 @@ pub struct Args {
     /// directories of several nodes. Every input is executed again, and every output is compared.
     #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with_all = ["scenario", "seed", "flaw"])]
     pub flight: Vec<PathBuf>,
-    /// The seed for all random choices. Default: the seed in the file, or 1.
+    /// The seed for all random choices. The default is the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     /// Plant a bug in every node, to see its effects. Real systems of this family had these bugs.
     #[arg(long, value_parser = flaws())]
     flaw: Option<Flaw>,
-    /// The simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. Default: the end of the run. With --flight, the time counts
-    /// from the start of the earliest recording, or is a date such as 2026-11-28T20:13:01.5Z.
+    /// The simulated time at which to stop, such as 2.31s, 850ms or `1m 3s`. The default is the end of the run. With
+    /// --flight, the time counts from the start of the earliest recording, or is a date such as 2026-11-28T20:13:01.5Z.
     #[arg(long, value_name = "TIME")]
     pub until: Option<TimeArg>,
-    /// The time at which the report or the trace of --flight begins. Default: 30 s before its end.
+    /// The time at which the report or the trace of --flight begins. The default is 30 s before its end.
     #[arg(long, value_name = "TIME", conflicts_with = "scenario")]
     pub since: Option<TimeArg>,
     /// Show the state of this key, such as carts/cart-1. Without --flight, the default is an overview of all keys.

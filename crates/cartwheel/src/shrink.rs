@@ -18,13 +18,14 @@ use crate::{files, scenario};
     after_help = "Exit status: 0 if a smaller scenario was written, 1 if the run does not fail, 2 on bad input."
 )]
 pub struct Args {
-    /// The scenario that fails: a file, or a built-in name. Default: the random scenario of the seed (the general swarm).
+    /// The scenario that fails: a file, or a built-in name. The default is the random scenario of the seed (the general
+    /// swarm).
     #[arg(long)]
     scenario: Option<PathBuf>,
     /// The failing seed is one of `cartwheel fuzz --data-types`.
     #[arg(long, conflicts_with = "scenario")]
     data_types: bool,
-    /// The seed that fails. Default: the seed in the file, or 1.
+    /// The seed that fails. The default is the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     /// The planted bug that causes the failure. The new scenario does not fail without it.

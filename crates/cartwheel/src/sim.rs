@@ -22,8 +22,8 @@ const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 pub enum Command {
     /// Run a scenario with a seed, and print the result.
     ///
-    /// The same scenario and seed give the same trace digest on every machine. Exit status: 0 if the expectations of the scenario are met,
-    /// 1 if not, 2 on bad input.
+    /// The same scenario and seed give the same trace digest on every machine. The exit status is 0 if the expectations
+    /// of the scenario are met, 1 if not, and 2 on bad input.
     Run(RunArgs),
     /// List the built-in scenarios. Every command that takes a scenario file also takes their names.
     List(ListArgs),
@@ -72,7 +72,7 @@ pub struct SwarmArgs {
 pub struct RunArgs {
     /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
     scenario: PathBuf,
-    /// The seed for all random choices. Default: the seed in the file, or 1.
+    /// The seed for all random choices. The default is the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
     #[command(flatten)]
@@ -131,7 +131,7 @@ fn run_and_write(scenario: &Scenario, seed: u64, output: &OutputArgs) -> Result<
     Ok(report)
 }
 
-/// Runs the scenario. Shows a progress bar if this takes longer than [`PROGRESS_DELAY`].
+/// Runs the scenario. It shows a progress bar if this takes longer than [`PROGRESS_DELAY`].
 fn run_with_progress(scenario: &Scenario, seed: u64) -> Report {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {

@@ -58,7 +58,7 @@ struct SweepArgs {
     /// Run only every Nth run, starting with the Kth, so that N machines can share the work.
     #[arg(long, value_name = "K/N", value_parser = fuzz::shard)]
     shard: Option<Shard>,
-    /// The number of threads. Default: all cores. It does not affect the table.
+    /// The number of threads. By default, all cores are used. The number does not affect the table.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     threads: Option<u16>,
     /// The file for the table, .parquet or .csv.

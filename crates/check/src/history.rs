@@ -58,7 +58,7 @@ pub struct History {
 }
 
 impl History {
-    /// Adds a finished write. Panics if the history already has a write with this id.
+    /// Adds a finished write. It panics if the history already has a write with this id.
     pub fn record(&mut self, operation: Operation) {
         let id = operation.id;
         let before = self.writes.insert(id, operation);

@@ -14,7 +14,7 @@ use crate::knowledge::held_by_key;
 pub struct SupersededVersion {
     /// The write whose version is held.
     pub old: WriteId,
-    /// The write that superseded it.
+    /// The later write, whose client had seen `old`.
     pub successor: WriteId,
 }
 

@@ -122,7 +122,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// Fails with [`Error::Setup`] if a setting is invalid, and otherwise like [`Client::ping`].
+    /// The function fails with [`Error::Setup`] if a setting is invalid, and otherwise like [`Client::ping`].
     pub async fn connect<N>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error>
     where
         N: Into<String>,
@@ -136,7 +136,7 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// Fails with [`Error::Setup`] if a setting is invalid.
+    /// The function fails with [`Error::Setup`] if a setting is invalid.
     pub fn build<N: Into<String>>(self, nodes: impl IntoIterator<Item = N>) -> Result<Client, Error> {
         let setup = |what: &str| Err(Error::Setup(what.to_owned()));
         let credentials = match (self.tls, self.user) {

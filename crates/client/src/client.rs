@@ -46,7 +46,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Fails if no node responds.
+    /// The function fails if no node responds.
     pub async fn connect<N: Into<String>>(nodes: impl IntoIterator<Item = N>) -> Result<Self, Error> {
         Builder::default().connect(nodes).await
     }
@@ -78,7 +78,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Fails if no node responds.
+    /// It fails if no node responds.
     pub async fn ping(&self) -> Result<(), Error> {
         self.request_ack(&Call::without_body(code::PING_REQ), code::PING_RESP).await
     }
@@ -98,7 +98,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// Fails if no node responds.
+    /// It fails if no node responds.
     pub async fn server_info(&self) -> Result<ServerInfo, Error> {
         let response: RpbGetServerInfoResp =
             self.request(&Call::without_body(code::GET_SERVER_INFO_REQ)).await?;
@@ -145,7 +145,7 @@ fn unexpected_code(code: u8, expected: u8, fate: Fate) -> Error {
     Error::Protocol { what: format!("message {code} where {expected} is due"), fate }
 }
 
-/// Closes connections that have been unused for too long. Ends when the client is dropped.
+/// Closes connections that have been unused for too long. It ends when the client is dropped.
 async fn close_idle(client: Weak<ClientInner>) {
     while let Some(inner) = client.upgrade() {
         let pause = inner.limits.idle_timeout / 2;

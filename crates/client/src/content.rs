@@ -23,7 +23,7 @@ pub struct Content(pub(crate) RpbContent);
 pub struct Link {
     /// The bucket of the other key.
     pub bucket: Bytes,
-    /// The other key.
+    /// The key that the link points to.
     pub key: Bytes,
     /// The meaning of the link, chosen by the writer.
     pub tag: Bytes,
@@ -92,8 +92,8 @@ impl Content {
         self
     }
 
-    /// Returns the version's tag, a short identifier that the server generates. Returns `None` if this content was not
-    /// read from a server.
+    /// Returns the version's tag, a short identifier that the server generates. It returns `None` if this content was
+    /// not read from a server.
     pub fn vtag(&self) -> Option<Cow<'_, str>> {
         self.0.vtag.as_deref().map(String::from_utf8_lossy)
     }

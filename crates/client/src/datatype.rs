@@ -113,8 +113,8 @@ impl<K: Kind> DataType<K> {
         self.key.as_ref()
     }
 
-    /// Returns the value that [`fetch`](Self::fetch) or [`store`](Self::store) read last. Returns `None` if nothing was
-    /// read yet, or if the key does not exist.
+    /// Returns the value that [`fetch`](Self::fetch) or [`store`](Self::store) read last. It returns `None` if nothing
+    /// was read yet, or if the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
         self.last_value.as_ref()
     }
@@ -150,7 +150,7 @@ impl<K: Kind> DataType<K> {
         timeout: timeout,
     }
 
-    /// Reads the value. Returns `None` if the key does not exist.
+    /// Reads the value. It returns `None` if the key does not exist.
     ///
     /// # Errors
     ///

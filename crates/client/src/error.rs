@@ -82,7 +82,7 @@ pub enum Error {
     Broken {
         /// The address of the node, as it was given to the client.
         node: String,
-        /// The error of the connection.
+        /// The I/O failure that interrupted the request.
         source: io::Error,
         /// Tells whether the request may have changed the data.
         fate: Fate,

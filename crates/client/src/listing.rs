@@ -59,7 +59,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// # Errors
     ///
-    /// Fails if the listing cannot be completed.
+    /// It fails if the listing cannot be completed.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         self.0.try_collect().await
     }

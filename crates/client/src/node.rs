@@ -66,8 +66,8 @@ impl Node {
         }
     }
 
-    /// Returns a connection without a request in progress, from the pool or a new one. Gives up at `until`. Waits if the maximum
-    /// number of connections is in use.
+    /// Returns a connection without a request in progress, from the pool or a new one. It gives up at `until`. It waits
+    /// if the maximum number of connections is in use.
     pub async fn lease(self: &Arc<Self>, until: Instant) -> Result<Lease, ConnectError> {
         let permit = timeout_at(until, Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.

@@ -62,13 +62,13 @@ pub enum TestError {
     /// The nodes are running, but do not respond correctly.
     #[error("not ready after {} s: {last}", READY_TIMEOUT.as_secs())]
     NotReady {
-        /// The last error.
+        /// The reason why the final attempt failed before the time ran out.
         last: Error,
     },
     /// A node did not create a bucket type.
     #[error("bucket type: {0}")]
     BucketType(String),
-    /// The configuration is invalid.
+    /// The client for the cluster could not be built from the given settings.
     #[error("{0}")]
     Config(String),
 }
@@ -89,7 +89,7 @@ pub struct TestCluster {
     client: Client,
 }
 
-/// The settings of a [`TestCluster`].
+/// Collects the number of nodes, the security settings and the client of a [`TestCluster`] before it starts.
 #[derive(Clone, Debug)]
 #[must_use = "nothing runs before `start`"]
 pub struct TestClusterBuilder {
@@ -204,16 +204,16 @@ impl TestCluster {
         self.configs.iter().map(|config| config.http).collect()
     }
 
-    /// Stops node `index` cleanly: it finishes the requests that it has begun, and closes its store. Does nothing if the node
-    /// is down.
+    /// Stops node `index` cleanly: it finishes the requests that it has begun, and closes its store. It does nothing if
+    /// the node is down.
     pub async fn stop_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.stop().await;
         }
     }
 
-    /// Stops node `index` abruptly, like a crash of its process. The writes that it has acknowledged are on its disk. Does
-    /// nothing if the node is down.
+    /// Stops node `index` abruptly, like a crash of its process. The writes that it has acknowledged are on its disk.
+    /// The function does nothing if the node is down.
     pub async fn kill_node(&mut self, index: usize) {
         if let Some(node) = self.nodes[index].take() {
             node.kill().await;

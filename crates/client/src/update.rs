@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: u32 = 32;
 
 impl Bucket {
     /// Reads `key`, passes all its values to `change` (none, one, or several siblings), and replaces them with the result.
-    /// Returns the object after the write.
+    /// It returns the object after the write.
     ///
     /// Other clients can write at the same time, and the store never refuses a write because of that. Their values become
     /// siblings of this one, and the next update receives all of them. Therefore, `change` must merge *all* the values that it
@@ -24,8 +24,8 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Fails like a read or a write. [`Error::fate`] tells whether the value may have been written. If it is unknown, the
-    /// client does not repeat the update, because `change` would then be applied to its own result.
+    /// The function fails like a read or a write. [`Error::fate`] tells whether the value may have been written. If it
+    /// is unknown, the client does not repeat the update, because `change` would then be applied to its own result.
     pub async fn update<F, C>(&self, key: impl Into<Bytes>, mut change: F) -> Result<PutResponse, Error>
     where
         F: FnMut(&[Content]) -> C,
@@ -43,7 +43,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// Fails like [`update`](Self::update), and with [`Error::Overtaken`] if each attempt found a change.
+    /// The function fails like [`update`](Self::update), and with [`Error::Overtaken`] if each attempt found a change.
     pub async fn update_if_unchanged<F, C>(
         &self,
         key: impl Into<Bytes>,
@@ -70,12 +70,12 @@ impl Bucket {
         Err(Error::Overtaken { attempts: ATTEMPTS_MAX })
     }
 
-    /// Updates a value in JSON like [`update`](Self::update). Returns the written value.
+    /// Updates a value in JSON like [`update`](Self::update). It returns the written value.
     ///
     /// # Errors
     ///
-    /// Fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or the
-    /// new one cannot be represented as JSON.
+    /// It fails like [`update`](Self::update), and with [`Error::Value`] if an existing value does not match `T`, or
+    /// the new one cannot be represented as JSON.
     pub async fn update_json<T, F>(&self, key: impl Into<Bytes>, change: F) -> Result<T, Error>
     where
         T: Serialize + DeserializeOwned,

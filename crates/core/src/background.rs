@@ -208,7 +208,7 @@ mod tests {
         background.status().unwrap().rate
     }
 
-    /// Records a hundred accesses per second that take `ms` each, for `seconds` from the time `from` on. Returns the
+    /// Records a hundred accesses per second that take `ms` each, for `seconds` from the time `from` on. It returns the
     /// end time.
     fn run_foreground(background: &mut Background, from: u64, seconds: u64, ms: u64) -> u64 {
         for at in (0..seconds * 100).map(|i| from + i * 10 * MS) {

@@ -84,7 +84,6 @@ impl Outbox {
     }
 }
 
-/// A request of a client for one key.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ClientRequest {
     pub call: CallId,
@@ -155,7 +154,7 @@ pub struct AdminReply {
 pub struct ReadOptions {
     /// The number of replicas that must reply.
     pub r: Quorum,
-    /// The number of homes among them. `None`: use the bucket's value. A count of 0: no home is required.
+    /// The number of homes among them. `None`: use the bucket's value. With a count of 0, no home is required.
     pub pr: Option<Quorum>,
     /// The number of distinct nodes among them. `None`: use the bucket's value. This acts as a second R.
     pub node_confirms: Option<u8>,
@@ -189,10 +188,10 @@ impl Default for ReadOptions {
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
-    /// The number of homes among them. `None`: use the bucket's value. A count of 0: no home is required.
+    /// The number of homes among them. `None`: use the bucket's value. With a count of 0, no home is required.
     pub pw: Option<Quorum>,
-    /// The number of replicas that must store the write durably. `None`: use the bucket's value. A count of 0: there is
-    /// no such condition. Every acknowledgement here means a durable copy, so this acts as a second W.
+    /// The number of replicas that must store the write durably. `None`: use the bucket's value. With a count of 0,
+    /// there is no such condition. Every acknowledgement here means a durable copy, so this acts as a second W.
     pub dw: Option<Quorum>,
     /// The number of distinct nodes among them. `None`: use the bucket's value. This also acts as a second W.
     pub node_confirms: Option<u8>,

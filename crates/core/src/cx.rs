@@ -416,8 +416,8 @@ impl Cx<'_> {
         }
     }
 
-    /// Admits background work that counts for `cost` records and cannot be divided. Returns the time at which it may
-    /// start, which can be now. The caller does not ask again.
+    /// Admits background work that counts for `cost` records and cannot be divided. The function returns the time at
+    /// which it may start, which can be now. The caller does not ask again.
     pub fn background(&mut self, cost: u32) -> Instant {
         self.admit_background(cost, cost).at
     }

@@ -128,7 +128,7 @@ impl DataType {
     }
 
     /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the kinds
-    /// differ, returns this value without a change.
+    /// differ, the function returns this value without a change.
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
         let (own_clock, other_clock) = (&self.clock, &other.clock);

@@ -143,7 +143,7 @@ pub enum AntiEntropyMessage {
     /// The reply to `Compare`.
     Differ { op: OpId, nodes: Vec<TreeNode> },
     /// Lists all keys that the leader holds in at most [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP) leaves
-    /// of the tree, each with the digest of its state. Asks which of them differ on the receiver.
+    /// of the tree, each with the digest of its state, and asks which of them differ on the receiver.
     Keys { op: OpId, partition: Partition, leaves: Vec<Leaf>, keys: Vec<(Key, Digest)> },
     /// The reply to `Keys`: the keys whose states differ, or which only one of the two homes holds.
     KeysDiffer { op: OpId, keys: Vec<Key> },

@@ -23,7 +23,8 @@ use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder};
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
 
-/// A node of the ring, as a state machine without I/O. The documentation of the crate explains it in detail. In short:
+/// A node of the ring, as a state machine without I/O. The documentation of the crate explains it in detail. In short,
+/// use it as follows:
 ///
 /// - Open the store, create the node with [`Node::new`], and carry out the outputs in the outbox.
 /// - Pass every client request, peer message and storage completion to [`Node::handle`].
@@ -65,7 +66,7 @@ pub struct Status<'a> {
 }
 
 impl Node {
-    /// Creates a node that has just started. Panics if `config` does not [validate](Config::validate).
+    /// Creates a node that has just started. It panics if `config` does not [validate](Config::validate).
     pub fn new(config: Config, boot: Boot, now: Now, out: &mut Outbox) -> Self {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");

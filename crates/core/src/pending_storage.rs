@@ -111,8 +111,8 @@ impl PendingStorage {
         ticket
     }
 
-    /// Ends a request, and returns its waiter. Returns `None` if this node did not send such a request, or if it is
-    /// already complete.
+    /// Ends a request, and returns its waiter. The function returns `None` if this node did not send such a request, or
+    /// if it is already complete.
     pub fn complete(&mut self, ticket: Ticket) -> Option<Waiter> {
         self.take(ticket).map(|(waiter, _)| waiter)
     }

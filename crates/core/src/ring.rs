@@ -86,7 +86,7 @@ impl Ring {
         Ok(Self::founded(&claimants, partitions, n))
     }
 
-    /// Creates the first ring of a cluster. Panics if [`Ring::new`] would return an error.
+    /// Creates the first ring of a cluster. It panics if [`Ring::new`] would return an error.
     pub fn founded(claimants: &[Claimant], partitions: u32, n: u8) -> Self {
         let homes = claim_homes(&[], claimants, partitions, n);
         Self::settled(RingEpoch::FIRST, Arc::new(Layout::new(homes, partitions as usize)))
@@ -121,7 +121,6 @@ impl Ring {
         self.0.now.homes()
     }
 
-    /// Returns the owner of `partition`.
     pub fn owner(&self, partition: Partition) -> NodeId {
         self.owners()[partition.index()]
     }

@@ -276,7 +276,7 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-/// Decodes the content of a frame. Returns the number of the first input, and all entries.
+/// Decodes the content of a frame. It returns the number of the first input, and all entries.
 pub fn decode_entries(since: Now, mut plain: Bytes) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
     let first = prost::encoding::decode_varint(&mut plain)?;
     let mut last = since;

@@ -65,7 +65,8 @@ impl FrameEncoder {
     }
 }
 
-/// Writes `plain`, which must have at least 15 bytes, as an LZ4 block without matches. Returns the size of the block.
+/// Writes `plain`, which must have at least 15 bytes, as an LZ4 block without matches. It returns the size of the
+/// block.
 fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
     // The length is the sum of 15 in the token and of the next bytes, up to the first one below 255.
     let (full, rest) = ((plain.len() - 15) / 255, (plain.len() - 15) % 255);

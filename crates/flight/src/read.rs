@@ -116,7 +116,7 @@ impl Iterator for Segment {
     }
 }
 
-/// Decodes the head at the beginning of a file. Returns it with the position after it.
+/// Decodes the head at the beginning of a file. The function returns it with the position after it.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
     let Some(rest) = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1)) else {

@@ -115,7 +115,7 @@ impl Recorder {
         Some(if is_full { began } else { began + BATCH_SPAN })
     }
 
-    /// Hands the current batch to the thread. Never waits.
+    /// Hands the current batch to the thread. It never waits.
     pub fn flush(&mut self) -> RecordOutcome {
         if self.batch.began().is_none() {
             return RecordOutcome::Yes;

@@ -50,8 +50,8 @@ pub enum FindError {
     Nothing { path: PathBuf },
 }
 
-/// Finds all recordings in these directories and their subdirectories. Skips subdirectories that cannot be read, such
-/// as `lost+found`, unless there is no recording elsewhere.
+/// Finds all recordings in these directories and their subdirectories. It skips subdirectories that cannot be read,
+/// such as `lost+found`, unless there is no recording elsewhere.
 pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     let mut files = Vec::new();
     let mut found = RecordingSet::default();

@@ -25,7 +25,6 @@ pub(crate) fn repeat_hash(hash: u128, length: usize) -> impl Iterator<Item = u8>
     hash.to_le_bytes().into_iter().cycle().take(length)
 }
 
-/// Returns `input` with redacted values.
 pub(crate) fn redact_input(input: &Input) -> Input {
     let mut input = input.clone();
     match &mut input {
@@ -42,7 +41,6 @@ pub(crate) fn redact_input(input: &Input) -> Input {
     input
 }
 
-/// Returns `output` with redacted values.
 pub(crate) fn redact_output(output: &Output) -> Output {
     let mut output = output.clone();
     match &mut output {

@@ -73,11 +73,11 @@ struct Replay {
     until: Option<Instant>,
 }
 
-/// Executes one boot again, up to the last input at or before `until`. Calls `watch` for each input; `watch` can stop
-/// the execution.
+/// Executes one boot again, up to the last input at or before `until`. It calls `watch` for each input; `watch` can
+/// stop the execution.
 ///
 /// If inputs are missing or the core panics, the later ones are only read, and `watch` gets them without a node.
-/// Returns the result, and the node in its last state if it has executed all inputs.
+/// The function returns the result, and the node in its last state if it has executed all inputs.
 pub fn re_execute(
     boot: &BootRecording,
     until: Option<Instant>,
@@ -218,7 +218,7 @@ thread_local! {
     static IS_PANIC_EXPECTED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `execute`. If it panics, prints nothing and returns `None`.
+/// Runs `execute`. If it panics, the function prints nothing and returns `None`.
 fn catch_expected_panic(execute: impl FnOnce() + panic::UnwindSafe) -> Option<()> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

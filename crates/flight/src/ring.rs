@@ -62,7 +62,8 @@ impl Ring {
         Ok(Self { dir: dir.to_owned(), limits, segments, next })
     }
 
-    /// Creates a new segment for at most `bytes`. Deletes the oldest segments until there is enough space for it.
+    /// Creates a new segment for at most `bytes`. The function deletes the oldest segments until there is enough space
+    /// for it.
     pub fn begin(&mut self, bytes: u64) -> io::Result<fs::File> {
         self.free_space()?;
         while self.bytes() + bytes > self.limits.bytes_max || self.segments.len() >= SEGMENTS_MAX {
@@ -93,8 +94,8 @@ impl Ring {
         self.limits.free_min = bytes;
     }
 
-    /// Deletes the oldest segments while the disk has too little free space, because the store needs it more. Returns
-    /// an error if this is not enough.
+    /// Deletes the oldest segments while the disk has too little free space, because the store needs it more. It
+    /// returns an error if this is not enough.
     pub fn free_space(&mut self) -> io::Result<()> {
         while self.lacks_space() {
             match self.segments.pop_front() {

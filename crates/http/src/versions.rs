@@ -11,7 +11,7 @@ pub struct Version {
     pub value: Bytes,
 }
 
-/// Returns the versions in a response with the status 200, 300 or 404. Fails if a multipart body is malformed.
+/// Returns the versions in a response with the status 200, 300 or 404. It fails if a multipart body is malformed.
 pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     let (headers, body) = (response.headers(), response.body());
     match response.status().as_u16() {

@@ -23,7 +23,8 @@ pub trait Files {
     /// Reads a range of a file. The result is shorter if the file ends earlier. It contains zeros for data that the disk cannot read.
     fn read(&self, name: &str, bytes: Range<u64>) -> Result<Vec<u8>, FileError>;
 
-    /// Writes `bytes` at the offset `at`. Creates the file if it does not exist, and fills a gap before `at` with zeros.
+    /// Writes `bytes` at the offset `at`. The function creates the file if it does not exist, and fills a gap before
+    /// `at` with zeros.
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError>;
 
     /// Makes the content and the size of a file durable. After an error, any part of the file may be missing on the disk, and another sync

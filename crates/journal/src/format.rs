@@ -11,6 +11,8 @@ const MAGIC: &[u8; 8] = b"CWJRNL\x01\0";
 const SEGMENT_HEADER_BYTES: usize = 36;
 const FRAME_HEADER_BYTES: usize = 20;
 
+/// On the disk, a segment header has this layout:
+///
 /// | bytes | content |
 /// |---|---|
 /// | 8 | `CWJRNL`, and the version of the format |

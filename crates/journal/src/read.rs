@@ -89,7 +89,8 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
 }
 
 impl Replay {
-    /// Reads one segment. `end` is the first sequence number of the next segment. Returns the number of bytes that are in use.
+    /// Reads one segment. `end` is the first sequence number of the next segment. The function returns the number of
+    /// bytes that are in use.
     fn read_segment(
         &mut self,
         bytes: &[u8],

@@ -185,7 +185,8 @@ impl<'a> Bench<'a> {
         RequestGenerator::new(work.clone(), &self.records, self.values.clone(), chooser, seed)
     }
 
-    /// Reports the progress until all threads have finished. Returns the CPU time that had been used when the warm-up ended.
+    /// Reports the progress until all threads have finished. It returns the CPU time that had been used when the
+    /// warm-up ended.
     fn watch_progress(
         &self,
         name: &str,

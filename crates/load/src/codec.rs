@@ -70,8 +70,8 @@ impl Codec {
         }
     }
 
-    /// Removes the response to `request` from the received bytes and decodes it. Returns `None` if the response is not
-    /// complete yet. After an error, nothing that follows can be decoded either.
+    /// Removes the response to `request` from the received bytes and decodes it. It returns `None` if the response is
+    /// not complete yet. After an error, nothing that follows can be decoded either.
     pub fn decode(&self, request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
         match self.protocol {
             Protocol::Pb => pb::decode(request, incoming),

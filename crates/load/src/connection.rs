@@ -73,7 +73,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Reads all received bytes, using `buffer` as temporary memory. Returns whether the node has closed the connection.
+    /// Reads all received bytes, using `buffer` as temporary memory. It returns whether the node has closed the
+    /// connection.
     pub fn receive(&mut self, buffer: &mut [u8]) -> io::Result<bool> {
         loop {
             match self.stream.read(buffer) {

@@ -13,7 +13,7 @@ use crate::watch::{Event, EventHandler};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pings all nodes. Returns an error only if none of them answers.
+/// Pings all nodes. It returns an error only if none of them answers.
 pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
     let results = target
         .addresses

@@ -35,8 +35,8 @@ impl Schedule {
         Self { pace, clients, warmup, end: warmup + duration, operations_max, sent: AtomicU64::new(0) }
     }
 
-    /// Returns the due time of request `number`, counted from 0, of a client that can send another request `now`. Returns `None` if the
-    /// client has no further requests.
+    /// Returns the due time of request `number`, counted from 0, of a client that can send another request `now`. It
+    /// returns `None` if the client has no further requests.
     pub fn due(&self, client: u64, number: u64, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed => (now < self.end).then_some(now),
@@ -48,8 +48,8 @@ impl Schedule {
         }
     }
 
-    /// Records that a request that was `due` is sent now. Returns the time from which its latency is measured, or `None` if the limit for
-    /// requests is already reached.
+    /// Records that a request that was `due` is sent now. The function returns the time from which its latency is
+    /// measured, or `None` if the limit for requests is already reached.
     pub fn take(&self, due: Duration, now: Duration) -> Option<Duration> {
         match self.pace {
             Loop::Closed if now < self.warmup => Some(now),
@@ -95,8 +95,8 @@ mod tests {
         Schedule::new(Loop::Open { rate }, clients, warmup, duration, operations_max)
     }
 
-    /// Simulates a client and a server that takes 1 ms for each request, but `pause` for one of them. Returns the start time and the
-    /// latency of each request.
+    /// Simulates a client and a server that takes 1 ms for each request, but `pause` for one of them. It returns the
+    /// start time and the latency of each request.
     fn simulate(schedule: &Schedule, client: u64, pause: Duration) -> Vec<(Duration, Duration)> {
         let (mut now, mut served) = (Duration::ZERO, Vec::new());
         while let Some(due) = schedule.due(client, served.len() as u64, now) {

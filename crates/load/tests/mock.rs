@@ -79,7 +79,7 @@ fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
     }
 }
 
-/// Responds to one request. Returns whether the connection stays open.
+/// Responds to one request. It returns whether the connection stays open.
 fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, out: &mut BytesMut) -> bool {
     let number = traffic.requests.entry(code).or_default();
     *number += 1;

@@ -68,7 +68,7 @@ impl BodyLimits {
         Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
     }
 
-    /// Reserves memory for `bytes` more bytes. If there is too little, returns the limit for all bodies.
+    /// Reserves memory for `bytes` more bytes. If there is too little, the function returns the limit for all bodies.
     pub fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, usize> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| self.total_bytes_max)
@@ -90,7 +90,7 @@ impl ClientApi {
         }
     }
 
-    /// Passes a request to the node, and waits for the response. Fails at once if too many requests are waiting.
+    /// Passes a request to the node, and waits for the response. It fails at once if too many requests are waiting.
     pub async fn execute(
         &self,
         request: RequestId,
@@ -169,7 +169,7 @@ impl ClientApi {
         }
     }
 
-    /// Runs an operator's change. Returns when the change is on this node's disk.
+    /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
         self.send_request(|answer| NodeRequest::Admin(OperatorRequest { op, answer })).await?

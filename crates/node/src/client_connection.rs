@@ -22,7 +22,6 @@ pub(crate) struct ClientConnection {
     pub stop: StopSignal,
 }
 
-/// The way in which a connection ended.
 #[derive(Debug)]
 pub(crate) enum ConnectionEnd {
     /// One of the two sides closed the connection between two requests.

@@ -93,7 +93,7 @@ struct Queue {
 }
 
 impl Queue {
-    /// Waits for a permit for the connection. Returns `None` if the node stops first.
+    /// Waits for a permit for the connection. It returns `None` if the node stops first.
     async fn wait(&self, stream: &mut TcpStream, mut stop: StopSignal) -> Option<ConnectionPermit> {
         let permit = async {
             let _turn = self.turn.lock().await;

@@ -90,7 +90,8 @@ pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Fut
     }
 }
 
-/// Waits until `opening` has opened the store. If that takes long, answers the clients that connect to `listener`.
+/// Waits until `opening` has opened the store. If that takes long, the function answers the clients that connect to
+/// `listener`.
 pub(crate) async fn serve_while_opening<T>(
     listener: &TcpListener,
     settings: &Settings,

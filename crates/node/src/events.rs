@@ -49,7 +49,7 @@ struct FailureCounter {
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 impl FailureCounter {
-    /// Counts a failure. If a new log line is due, returns the number of failures since the last line.
+    /// Counts a failure. If a new log line is due, the function returns the number of failures since the last line.
     fn count(&mut self, now: Instant) -> Option<u64> {
         self.count += 1;
         let is_due = self.last_line.is_none_or(|last| now - last >= FAILURE_LOG_INTERVAL);

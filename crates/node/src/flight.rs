@@ -79,8 +79,8 @@ impl Flight {
         self.recorder.as_ref()?.due()
     }
 
-    /// Passes the inputs to the recorder's thread if they are many or old enough. Never waits. The recorder must leave
-    /// `free_min` bytes free on the disk.
+    /// Passes the inputs to the recorder's thread if they are many or old enough. It never waits. The recorder must
+    /// leave `free_min` bytes free on the disk.
     pub fn flush_if_due(&mut self, now: Instant, free_min: impl FnOnce() -> u64) {
         let Some(recorder) = &mut self.recorder else { return };
         if recorder.due().is_none_or(|due| due > now) {

@@ -351,7 +351,7 @@ mod tests {
         Credentials { shape, address, ..Credentials::plain(cluster, node) }
     }
 
-    /// Lets `caller` call `callee` under the name `name`. Returns the result of each side.
+    /// Lets `caller` call `callee` under the name `name`. It returns the result of each side.
     async fn handshake(
         caller: &Credentials,
         name: &str,

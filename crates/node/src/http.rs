@@ -116,7 +116,7 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     discard_input(&mut stream, &client.permit, &mut stop, api.bodies.timeout).await;
 }
 
-/// Closes the sending side of `stream` after the last response. Returns `None` if the connection was evicted before
+/// Closes the sending side of `stream` after the last response. It returns `None` if the connection was evicted before
 /// any request was accepted.
 async fn serve_requests(
     stream: &mut WriteTimeoutStream,
@@ -161,7 +161,7 @@ async fn serve_requests(
 }
 
 impl ClientApi {
-    /// Handles a request. Returns the response, and the connection's next state. The connection stays pending if the
+    /// Handles a request. It returns the response, and the connection's next state. The connection stays pending if the
     /// client may not use the API.
     async fn handle_request(
         &self,

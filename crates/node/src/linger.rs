@@ -16,8 +16,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 const DISCARD_BYTES_MAX: usize = 256 << 20;
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Reads and discards what the client still sends, for at most `time_max`. Returns when the client closes the connection
-/// or becomes silent, when the node needs the connection for another client, or when it stops.
+/// Reads and discards what the client still sends, for at most `time_max`. The function returns when the client closes
+/// the connection or becomes silent, when the node needs the connection for another client, or when it stops.
 ///
 /// The caller must have closed the sending side of the connection, so that the client knows that the response is
 /// complete.

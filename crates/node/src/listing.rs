@@ -37,7 +37,8 @@ pub(crate) struct ListingParts {
 
 impl ListingParts {
     /// Starts `listing`. It only returns entries whose term matches `matches`, or whose key matches if there are no
-    /// terms. The limit of the listing counts only these entries. Fails with `NotAMember` if the node is stopping.
+    /// terms. The limit of the listing counts only these entries. The function fails with `NotAMember` if the node is
+    /// stopping.
     pub async fn begin(
         api: &ClientApi,
         reauthorization: Reauthorization,
@@ -70,7 +71,7 @@ impl ListingParts {
         })
     }
 
-    /// Returns the next part, which may be empty, or `None` after the last part or an error. Fails if the user no
+    /// Returns the next part, which may be empty, or `None` after the last part or an error. It fails if the user no
     /// longer has the permission.
     pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, CoverageError>>, Denial> {
         if self.has_ended || self.entries_left == 0 {

@@ -162,7 +162,8 @@ impl Peer {
         }
     }
 
-    /// Waits for about `backoff`, or until the peer is known to have come back. Returns the backoff for the next pause.
+    /// Waits for about `backoff`, or until the peer is known to have come back. It returns the backoff for the next
+    /// pause.
     pub async fn pause(&self, backoff: Duration) -> Duration {
         tokio::select! {
             biased; // The peer may be known to be back already.

@@ -51,7 +51,7 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    /// Counts a rejected caller. Logs the reason, unless too many such lines were logged recently.
+    /// Counts a rejected caller. It logs the reason, unless too many such lines were logged recently.
     fn log_rejection(&self, from: SocketAddr, error: &HandshakeError) {
         if let Some(unsaid) = self.rejections.peers.count() {
             tracing::warn!(%from, %error, unsaid, "peer connection not accepted");

@@ -129,7 +129,7 @@ impl Peers {
         self.links.insert(node, Link { peer, task, order: self.links_made });
     }
 
-    /// If there are too many links to nodes that the cluster does not know, drops the oldest of them.
+    /// If there are too many links to nodes that the cluster does not know, the function drops the oldest of them.
     fn drop_excess_unknown(&mut self) {
         let unknown_links = || self.links.iter().filter(|(node, _)| !self.roster.knows(**node));
         if unknown_links().count() > UNKNOWN_CALLERS_MAX {

@@ -32,8 +32,8 @@ impl Roster {
         self.known.write().unwrap_or_else(PoisonError::into_inner).insert(node);
     }
 
-    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] places for `node`. Returns `Ok(None)` for a known node, which needs
-    /// none.
+    /// Reserves one of the [`UNKNOWN_CALLERS_MAX`] places for `node`. It returns `Ok(None)` for a known node, which
+    /// needs none.
     pub fn reserve_for_unknown(&self, node: NodeId) -> Result<Option<OwnedSemaphorePermit>, TryAcquireError> {
         if self.knows(node) {
             return Ok(None);

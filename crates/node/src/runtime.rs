@@ -73,8 +73,8 @@ pub(crate) fn unix_seconds() -> i64 {
     i64::try_from(since_epoch.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// Returns random bytes that nobody can guess. Panics if the machine has no source of randomness: the node could then
-/// not create unique ids for requests and stores.
+/// Returns random bytes that nobody can guess. It panics if the machine has no source of randomness: the node could
+/// then not create unique ids for requests and stores.
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     if let Err(error) = getrandom::fill(&mut bytes) {

@@ -125,8 +125,8 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Runs until the stop signal, then finishes running requests for at most [`DRAIN_MAX`]. Returns the store, so that
-    /// the caller can close it.
+    /// Runs until the stop signal, then finishes running requests for at most [`DRAIN_MAX`]. The function returns the
+    /// store, so that the caller can close it.
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, StopReason> {
         self.execute_outputs();
         // The store's first completion reports how much data it has. It must be the first input, because the core

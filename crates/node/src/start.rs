@@ -225,8 +225,8 @@ fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError
     Ok((Certificates { peers, clients }, gate))
 }
 
-/// Moves the data of a stopped node aside, so that its next start begins on an empty disk. Returns the new path of the
-/// data. After an error, the data is where it was.
+/// Moves the data of a stopped node aside, so that its next start begins on an empty disk. It returns the new path of
+/// the data. After an error, the data is where it was.
 pub fn set_aside(settings: &Settings) -> io::Result<PathBuf> {
     Store::set_aside(&settings.file.data)
 }
@@ -271,7 +271,8 @@ async fn listen_if_set(
 }
 
 /// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
-/// has lost data, and fetches what it is missing. Returns a summary for people. After an error, the data is unchanged.
+/// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
+/// is unchanged.
 pub fn salvage(settings: &Settings) -> Result<String, StartError> {
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
     let SalvageReport { records, gaps, kept_as } = Store::salvage(&settings.file.data, &identity)?;
@@ -394,8 +395,8 @@ fn server(
 
 impl RunningNode {
     /// Runs until `stop` completes, and then stops the node in order: it accepts no new requests, lets running
-    /// requests finish, disconnects from peers, and closes the store. Fails if the node had stopped by itself before,
-    /// or if the store could not be closed cleanly.
+    /// requests finish, disconnects from peers, and closes the store. It fails if the node had stopped by itself
+    /// before, or if the store could not be closed cleanly.
     pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
         tokio::select! {
             result = &mut self.server => {

@@ -69,7 +69,8 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
     serde_json::from_slice(response.body()).map_err(io::Error::other)
 }
 
-/// Reads all versions of a key from all its homes. Returns the writes that created them, each with its tag.
+/// Reads all versions of a key from all its homes. The function returns the writes that created them, each with its
+/// tag.
 pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<Vec<(WriteId, String)>> {
     let op = ClientOp::Get(ReadOptions { r: Quorum::All, sloppy: false, ..ReadOptions::default() });
     let request = RequestId(0);

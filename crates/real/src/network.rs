@@ -156,7 +156,7 @@ impl Network {
         set_neighbours(&changed, |link| target(&self.faults, link))
     }
 
-    /// Creates a namespace with a bridge, and a namespace for each node with a cable to the bridge. Then moves this
+    /// Creates a namespace with a bridge, and a namespace for each node with a cable to the bridge. Then it moves this
     /// thread into the namespace of the bridge.
     fn create_namespaces(&self) -> io::Result<()> {
         delete_stale_namespaces();

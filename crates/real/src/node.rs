@@ -140,7 +140,7 @@ impl Node {
         true
     }
 
-    /// Stops the process with SIGTERM, or kills it if that takes too long. Returns whether it was running.
+    /// Stops the process with SIGTERM, or kills it if that takes too long. The function returns whether it was running.
     pub async fn stop(&mut self) -> bool {
         self.signal(Signal::CONT);
         self.signal(Signal::TERM);
@@ -188,7 +188,7 @@ impl Node {
         copy(&self.data(), &backup)
     }
 
-    /// Replaces the data with the copy. Returns whether there was one.
+    /// Replaces the data with the copy. It returns whether there was one.
     pub fn restore_backup(&self) -> io::Result<bool> {
         let backup = self.dir.join("backup");
         if !backup.exists() {

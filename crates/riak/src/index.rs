@@ -1,5 +1,5 @@
-//! Secondary indexes: finds the entries of a stored value, parses queries, and encodes continuations. Both APIs use this
-//! module.
+//! Handles secondary indexes: it finds the entries of a stored value, parses queries, and encodes continuations. Both
+//! APIs use this module.
 //!
 //! The core and the store compare terms byte by byte. The term of a `_bin` index is stored as the client wrote it. The term of
 //! an `_int` index is an integer of any length. Its encoding sorts like the numbers:

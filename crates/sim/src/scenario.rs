@@ -322,7 +322,7 @@ impl Default for DiskSpec {
     }
 }
 
-/// The errors of the clocks.
+/// The limits on how far the clocks of the nodes deviate from the true time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ClockSpec {

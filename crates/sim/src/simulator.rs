@@ -275,7 +275,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// If `event` is for a node that is paused now, returns the end of the pause.
+    /// If `event` is for a node that is paused now, the function returns the end of the pause.
     fn paused_until(&self, event: &Event) -> Option<u64> {
         let (Event::Deliver { to: node, .. }
         | Event::Storage { node, .. }
@@ -356,7 +356,6 @@ impl<'a> Simulator<'a> {
         (&mut self.oracle, self.recorder.as_deref_mut(), snapshot)
     }
 
-    /// Informs the oracle of an event.
     fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
         let (oracle, _, snapshot) = self.observers();
         event(oracle, &snapshot)
@@ -458,7 +457,6 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Schedules an event in `after_ns` nanoseconds.
     #[inline(always)]
     fn schedule(&mut self, after_ns: u64, event: Event) {
         self.queue.push(self.now + after_ns, event);

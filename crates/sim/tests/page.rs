@@ -19,7 +19,7 @@ fn browser() -> Option<PathBuf> {
     programs.into_iter().find(|program| program.is_file())
 }
 
-/// Opens the page of a run in a browser, and returns the document after the self-test. Returns `None` if there is no
+/// Opens the page of a run in a browser, and returns the document after the self-test. It returns `None` if there is no
 /// browser.
 fn run_self_test(file: &str, seed: u64, flaw: Option<Flaw>) -> Option<String> {
     let Some(browser) = browser() else {

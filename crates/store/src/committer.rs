@@ -108,7 +108,7 @@ impl Committer {
         (self.completions)(applied);
     }
 
-    /// Applies the next updates to `batch`, until the batch is full. Returns these updates and their completions.
+    /// Applies the next updates to `batch`, until the batch is full. It returns these updates and their completions.
     fn fill(
         &mut self,
         batch: &mut Batch<'_>,
@@ -133,7 +133,7 @@ impl Committer {
         (updates, applied)
     }
 
-    /// Makes the last commit durable, and reports that. Returns false if no sync was due.
+    /// Makes the last commit durable, and reports that. It returns false if no sync was due.
     pub fn sync_if_due(&mut self) -> bool {
         let Some(UnsyncedCommit { changed, through }) = self.unsynced.take() else { return false };
         if changed && let Err(error) = self.engine.sync() {

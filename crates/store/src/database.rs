@@ -154,7 +154,7 @@ impl Database {
     }
 
     /// Returns everything that can be read from a database that is damaged or cannot be opened, and a report of the
-    /// damage in its journal. Changes nothing on the disk.
+    /// damage in its journal. It changes nothing on the disk.
     pub fn open_damaged(path: &Path) -> Result<(Snapshot, DamageReport), EngineError> {
         let files = tables::Caches::default();
         let tables = KEYSPACES.map(|keyspace| {

@@ -1,10 +1,10 @@
 //! The storage engine. It consists of five keyspaces of one [database](crate::database):
 //!
 //! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form one range.
-//! - `hints`: home (8 big-endian bytes) and disk key -> nothing. An index of `record.hints`.
-//! - `tombstones`: disk key -> nothing. An index of the records that contain only tombstones and have no hints.
-//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::IndexKey`]). An index of the keys of
-//!   each bucket, and of the index entries of their values.
+//! - `hints`: home (8 big-endian bytes) and disk key -> nothing. This is an index of `record.hints`.
+//! - `tombstones`: disk key -> nothing. This is an index of the records that contain only tombstones and have no hints.
+//! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::IndexKey`]). This is an index of the
+//!   keys of each bucket, and of the index entries of their values.
 //! - `meta`: the owner of the data, the number of commits, and facts about the indexes.
 //!
 //! A record and its entries in the indexes are changed in the same batch, so the indexes are exact after any crash.
@@ -422,7 +422,7 @@ fn copy_encoded(encoded: &Slice) -> Bytes {
 }
 
 /// Decodes a record and its key, for callers that soon drop them: the values share the memory of a table's block. If
-/// that fails, logs an error and returns `None`, as if the record did not exist.
+/// that fails, the function logs an error and returns `None`, as if the record did not exist.
 fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
     let key = decode_key(disk_key)
         .inspect_err(|error| tracing::error!(%error, "skipped an unreadable key"))
@@ -454,8 +454,8 @@ fn update_hints(batch: &mut Batch, disk_key: &[u8], change: &RecordChange) {
     }
 }
 
-/// Returns the key and the versions for an entry of the index of hints. If one of them cannot be read, logs an error
-/// and returns `None`, so that the other hints can still be delivered.
+/// Returns the key and the versions for an entry of the index of hints. If one of them cannot be read, the function
+/// logs an error and returns `None`, so that the other hints can still be delivered.
 fn decode_hint(home: NodeId, disk_key: &[u8], encoded: Option<Slice>) -> Option<(Key, Siblings)> {
     let key = decode_key(disk_key)
         .inspect_err(|error| tracing::error!(%home, %error, "skipped a hint for an unreadable key"))

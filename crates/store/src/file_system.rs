@@ -73,7 +73,7 @@ pub fn remove_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Adds `.{reason}-1` to the name of `path`, or the next number that is free. Returns the new path.
+/// Adds `.{reason}-1` to the name of `path`, or the next number that is free. It returns the new path.
 pub fn set_aside(path: &Path, reason: &str) -> io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let mut names = (1_u32..).map(|number| path.with_file_name(format!("{name}.{reason}-{number}")));

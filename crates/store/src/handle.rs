@@ -42,7 +42,7 @@ pub struct StoreHandle {
 pub struct Inspector(Weak<Engine>);
 
 impl Inspector {
-    /// Returns statistics about each partition, in order. Reads the whole store, and blocks until that is done.
+    /// Returns statistics about each partition, in order. It reads the whole store, and blocks until that is done.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
     }

@@ -44,8 +44,8 @@ pub struct OpenedStore {
 }
 
 impl Store {
-    /// Opens the data directory `dir` of `identity`. Creates it if it is missing or empty. After an error, nothing else
-    /// has changed.
+    /// Opens the data directory `dir` of `identity`. The function creates it if it is missing or empty. After an error,
+    /// nothing else has changed.
     ///
     /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store id, and the
     /// store logs a warning. The node must not treat such a directory as the store that it was.
@@ -116,7 +116,7 @@ impl Store {
         Ok(Identity::read(dir)?.map(|(owner, _)| owner))
     }
 
-    /// Renames the data directory `dir`, so that the next start begins with an empty one. Returns the new path.
+    /// Renames the data directory `dir`, so that the next start begins with an empty one. It returns the new path.
     ///
     /// A backup can keep a closed store open for a moment, and the engine accesses its files by their paths. So this
     /// function waits until the directory is released. Otherwise, the old engine would change the files of the new one.
@@ -186,7 +186,7 @@ fn create_durably(dir: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// Creates `dir` if it is missing. Refuses a directory that contains files but no identity file.
+/// Creates `dir` if it is missing. It refuses a directory that contains files but no identity file.
 fn prepare(dir: &Path) -> Result<(), OpenError> {
     if dir.exists() && !dir.is_dir() {
         return Err(OpenError::NotADirectory { path: dir.to_owned() });
@@ -221,7 +221,8 @@ fn create(dir: &Path, identity: &Identity, had_identity: bool) -> Result<StoreId
 }
 
 /// Checks whether the engine is still complete and belongs to `store`. If the identity file, the engine and the boot file
-/// show that the directory is not in the state in which the store left it, the data gets a new store id. Returns the id.
+/// show that the directory is not in the state in which the store left it, the data gets a new store id. The function
+/// returns the id.
 fn check_for_loss(
     dir: &Path,
     identity: &Identity,

@@ -67,7 +67,8 @@ pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Copies everything that can be read from the engine in `dir`. Returns the number of records and the number of gaps.
+/// Copies everything that can be read from the engine in `dir`. It returns the number of records and the number of
+/// gaps.
 pub fn make_copy(dir: &Path, identity: &Identity) -> Result<(u64, u64), OpenError> {
     let (path, fresh) = (engine::directory(dir), engine::new_directory(dir));
     let (damaged, found) = Database::open_damaged(&path).map_err(OpenError::engine(&path))?;
@@ -109,7 +110,7 @@ fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
 
-/// Copies everything that can be read to a new engine at `to`. Returns the number of records and the number of gaps.
+/// Copies everything that can be read to a new engine at `to`. It returns the number of records and the number of gaps.
 ///
 /// The indexes are not copied, but built from the records. In an index with a gap, records that could be read would be
 /// hidden, and hints would never be delivered. This function writes the hints. The other indexes are built when the
@@ -136,7 +137,7 @@ fn copy(damaged: &Snapshot, identity: &Identity, to: &Path) -> Result<(u64, u64)
     Ok((copied, gaps))
 }
 
-/// Calls `take` with every entry that can be read. Returns the number of gaps.
+/// Calls `take` with every entry that can be read. It returns the number of gaps.
 fn copy_keyspace(
     snapshot: &Snapshot,
     from: Keyspace,
@@ -151,7 +152,7 @@ fn copy_keyspace(
     Ok(gaps)
 }
 
-/// Calls `take` with the entries from `begin` on, until one cannot be read. Returns the last key before that one, or
+/// Calls `take` with the entries from `begin` on, until one cannot be read. It returns the last key before that one, or
 /// `begin` if there is none. `None`: all entries could be read.
 fn copy_until_gap(
     snapshot: &Snapshot,

@@ -95,7 +95,7 @@ impl Trees {
         Ok(snapshot)
     }
 
-    /// Adds a record of the snapshot to its tree. Returns `false` if the tree was discarded in the meantime.
+    /// Adds a record of the snapshot to its tree. It returns `false` if the tree was discarded in the meantime.
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
         let tree = state.trees.get_mut(&key.token().partition(self.partitions));

@@ -78,7 +78,7 @@ impl WorkerState {
     }
 }
 
-/// Continues to build the hash trees. Returns true if there may be more to do. After a failure it returns false, so
+/// Continues to build the hash trees. It returns true if there may be more to do. After a failure it returns false, so
 /// that a thread does not try again before the next request.
 fn build_trees(builder: &mut TreeBuilder, engine: &Engine, completions: &Completions) -> bool {
     let result = builder.step(engine, TREE_RECORDS_PER_STEP);

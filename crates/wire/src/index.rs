@@ -46,7 +46,8 @@ pub fn index_prefix(parts: &[&[u8]]) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes the disk key of an index entry. Returns its parts in this order: bucket type, bucket, index, term, key.
+/// Decodes the disk key of an index entry. The function returns its parts in this order: bucket type, bucket, index,
+/// term, key.
 pub fn decode_index_key(mut bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
     let mut parts: [Vec<u8>; 5] = Default::default();
     for part in &mut parts {

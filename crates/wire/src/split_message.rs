@@ -15,7 +15,6 @@ const LENGTH_BYTES: usize = 5;
 pub struct SplitMessage {
     pub bytes: Vec<u8>,
     values: Vec<LargeValue>,
-    /// The size of all `values`.
     value_bytes: usize,
 }
 

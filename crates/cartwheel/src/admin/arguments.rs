@@ -8,8 +8,8 @@ pub fn list(text: &str) -> Vec<String> {
     text.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// Parses a list of users and groups. Removes Riak's prefixes `user/` and `group/`, because a user and a group never have the same name
-/// here.
+/// Parses a list of users and groups. It removes Riak's prefixes `user/` and `group/`, because a user and a group never
+/// have the same name here.
 pub fn roles(text: &str) -> Vec<String> {
     let without_prefix = |name: String| {
         let stripped = name.strip_prefix("user/").or_else(|| name.strip_prefix("group/"));

@@ -22,7 +22,7 @@ pub enum Command {
     },
     /// Stage a member to leave. It then hands its data over to the other members.
     Leave {
-        /// The member. Default: the node that receives the command.
+        /// The member. The default is the node that receives the command.
         name: Option<String>,
     },
     /// Stage the removal of a dead member, which can never return.

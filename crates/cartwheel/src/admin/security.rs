@@ -14,11 +14,11 @@ use crate::output::{print_line, print_progress, report_bad_input};
 pub enum Command {
     /// Enable security in the whole cluster. Users must then authenticate, and can do only what they have permissions for.
     Enable,
-    /// Disable security.
+    /// Stop authenticating clients and checking their permissions.
     Disable,
     /// Show whether security is enabled.
     Status,
-    /// Add a user. Options: `password=PASSWORD` and `groups=GROUP[,GROUP]`.
+    /// Add a user. The options are `password=PASSWORD` and `groups=GROUP[,GROUP]`.
     AddUser(GranteeArgs),
     /// Change a user. Options that are not given stay the same.
     AlterUser(GranteeArgs),
@@ -28,15 +28,15 @@ pub enum Command {
     PrintUser(GranteeArgs),
     /// Show all users and their groups.
     PrintUsers,
-    /// Add a group. Option: `groups=GROUP[,GROUP]`, the groups that it belongs to.
+    /// Add a group. The option `groups=GROUP[,GROUP]` names the groups that it belongs to.
     AddGroup(GranteeArgs),
     /// Change a group. Options that are not given stay the same.
     AlterGroup(GranteeArgs),
-    /// Delete a group.
+    /// Delete a group and its grants, and remove its members from it.
     DelGroup(GranteeArgs),
     /// Show a group, and the groups that it belongs to.
     PrintGroup(GranteeArgs),
-    /// Show all groups.
+    /// List every group that has been added to the cluster.
     PrintGroups,
     /// Let users connect from a network, and set how they authenticate.
     AddSource {
@@ -117,7 +117,7 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
     }
 }
 
-/// Enables security. Then prints what operators must know, because they will need credentials from now on.
+/// Enables security. Then it prints what operators must know, because they will need credentials from now on.
 async fn enable(client: &Client) -> Result<ExitCode, String> {
     // The report is requested first, because the node may refuse this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;

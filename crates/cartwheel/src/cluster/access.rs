@@ -35,8 +35,8 @@ pub struct Args {
 }
 
 impl Args {
-    /// Returns a client that sends the credentials of `--user`, if given. Fails if a file is invalid, or if a password would be sent
-    /// without TLS.
+    /// Returns a client that sends the credentials of `--user`, if given. It fails if a file is invalid, or if a
+    /// password would be sent without TLS.
     pub fn client(&self) -> Result<Client, String> {
         let mut node = self.client_without_user()?;
         let Some(user) = &self.user else { return Ok(node) };

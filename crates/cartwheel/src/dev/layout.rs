@@ -165,8 +165,8 @@ fn count_nodes(dir: &Path) -> u16 {
         .unwrap_or(NODES_MAX)
 }
 
-/// Writes the configuration for a new node, which the cluster must then add as a member. Returns it with the HTTP address of the first
-/// node.
+/// Writes the configuration for a new node, which the cluster must then add as a member. The function returns it with
+/// the HTTP address of the first node.
 pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);

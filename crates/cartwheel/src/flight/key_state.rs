@@ -28,7 +28,7 @@ pub struct RecordedKey {
 }
 
 /// Returns the one of `keys` that the recordings contain, and its state on each node. If they contain none of them, this is the last one,
-/// which has a bucket type. Returns `None` if there are no keys.
+/// which has a bucket type. The function returns `None` if there are no keys.
 pub fn choose<'a>(
     keys: &'a [Key],
     recorded: &'a BTreeMap<NodeId, Vec<RecordedKey>>,

@@ -90,8 +90,8 @@ impl Situation {
     }
 }
 
-/// Finds the homes and fallbacks of a key, according to the latest ring that any node knows. Returns `None` if no node could be executed
-/// again.
+/// Finds the homes and fallbacks of a key, according to the latest ring that any node knows. It returns `None` if no
+/// node could be executed again.
 fn locate_key<'a>(key: &Key, cores: impl Iterator<Item = &'a Node>) -> Option<KeyPlace> {
     let cluster = |core: &'a Node| core.status().cluster();
     let cluster = cores.map(cluster).max_by_key(|cluster| cluster.ring.version())?;

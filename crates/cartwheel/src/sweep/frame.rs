@@ -37,7 +37,7 @@ impl Column {
 }
 
 impl Kind {
-    /// Parses a cell. Returns `None` if the text has another type.
+    /// Parses a cell. It returns `None` if the text has another type.
     pub fn read(self, text: &str) -> Option<Cell> {
         if text.is_empty() {
             return Some(Cell::Null);

@@ -153,7 +153,7 @@ impl fmt::Display for VariedSetting {
     }
 }
 
-/// Returns the element at `step`. Creates a missing table, but not a missing array element.
+/// Returns the element at `step`. It creates a missing table, but not a missing array element.
 fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
     match (value, step) {
         (Value::Table(table), Step::Key(key)) => {

@@ -136,7 +136,8 @@ impl CartWorkload {
         });
     }
 
-    /// Checks that each node has every acknowledged write, or a later write that had seen it. Returns the number of acknowledged writes.
+    /// Checks that each node has every acknowledged write, or a later write that had seen it. It returns the number of
+    /// acknowledged writes.
     pub fn assert_no_write_lost(self, nodes: &[&Node]) -> u64 {
         let history = self.history.into_inner().expect("whole");
         let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);

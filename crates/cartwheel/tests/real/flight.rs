@@ -37,7 +37,7 @@ fn json(dirs: &[PathBuf], words: &[&str]) -> Value {
     serde_json::from_str(&successful_output(&replay(dirs, &[&["--json"], words].concat()))).expect("JSON")
 }
 
-/// Checks that all recorded inputs were executed again with the same outputs. Returns the number of inputs.
+/// Checks that all recorded inputs were executed again with the same outputs. It returns the number of inputs.
 fn assert_all_equal(flight: &Value) -> u64 {
     let boots = flight["boots"].as_array().expect("a list");
     let number = |boot: &Value, what: &str| boot[what].as_u64().expect("a number");

@@ -44,7 +44,7 @@ impl Response {
     }
 }
 
-/// Sends a request, and returns the complete response. Fails if the connection is refused or breaks.
+/// Sends a request, and returns the complete response. It fails if the connection is refused or breaks.
 pub fn send(
     to: SocketAddr,
     method: &str,

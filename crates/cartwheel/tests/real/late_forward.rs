@@ -34,8 +34,8 @@ impl Gate {
         drop(self.opened.wait_while(is_closed, |is_closed| *is_closed).expect("no panic"));
     }
 
-    /// Listens on a new address, and forwards all connections to `to`. Data from n4 waits while the gate is closed. Returns the new
-    /// address.
+    /// Listens on a new address, and forwards all connections to `to`. Data from n4 waits while the gate is closed. The
+    /// function returns the new address.
     fn forward_to(self: Arc<Self>, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a port");
         let address = listener.local_addr().expect("an address");

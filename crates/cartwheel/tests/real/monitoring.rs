@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::cluster::{Cluster, Node, wait_until};
 use crate::http::{delete, get, put, send};
 
-/// Returns the samples of `/metrics`, by name with labels. Panics if the page is malformed.
+/// Returns the samples of `/metrics`, by name with labels. It panics if the page is malformed.
 fn metrics(cluster: &Cluster, node: usize) -> BTreeMap<String, f64> {
     let page = get(cluster.http(node), "/metrics").expect("answered");
     assert_eq!(page.status, 200);

@@ -25,7 +25,6 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 pub trait Connection: Read + Write + Send {}
 impl<T: Read + Write + Send> Connection for T {}
 
-/// A client with one connection.
 pub struct Client {
     pub stream: Box<dyn Connection>,
     buffer: BytesMut,

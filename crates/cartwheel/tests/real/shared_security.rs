@@ -25,7 +25,8 @@ fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketA
     nodes
 }
 
-/// Runs `cartwheel admin security` over TLS as the user `oscar`. Returns whether it succeeded, and its output.
+/// Runs `cartwheel admin security` over TLS as the user `oscar`. The function returns whether it succeeded, and its
+/// output.
 fn as_oscar(https: SocketAddr, authority: &Authority, words: &[&str]) -> (bool, String) {
     let url = format!("https://{https}");
     let mut command = cartwheel();

@@ -7,7 +7,8 @@ use tempfile::TempDir;
 use crate::cluster::{Node, free_address, wait_until};
 use crate::https::{Authority, Client, client_tls_config, peer_tls_config};
 
-/// Configures nodes of the cluster `test` with certificates, but does not start them. Returns each node with its HTTPS address.
+/// Configures nodes of the cluster `test` with certificates, but does not start them. The function returns each node
+/// with its HTTPS address.
 fn configure_cluster(dir: &TempDir, authority: &Authority, names: &[&str]) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = names.iter().map(|name| Node::new(dir, name)).collect();
     let members: Vec<(&str, SocketAddr)> = nodes.iter().map(|node| (node.name.as_str(), node.peer)).collect();
@@ -94,7 +95,7 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     assert!(n1.status()["strangers"]["peers_refused"].as_u64().is_some_and(|refused| refused >= 6));
 }
 
-/// Returns whether the node has logged this text. Ignores the escaping of quotes.
+/// Returns whether the node has logged this text. It ignores the escaping of quotes.
 fn has_logged(node: &Node, what: &str) -> bool {
     node.log().replace('\\', "").contains(what)
 }

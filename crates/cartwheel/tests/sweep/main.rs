@@ -39,7 +39,7 @@ fn run_six(directory: &Path, args: &[&str]) -> String {
     run_successfully(directory, &[&["small.toml"], &SIX_RUNS[..], args].concat())
 }
 
-/// Runs a sweep that must be refused as bad input. Returns the error message, which must have a single line.
+/// Runs a sweep that must be refused as bad input. It returns the error message, which must have a single line.
 fn run_refused(directory: &Path, args: &[&str]) -> String {
     let output = sweep(directory, args);
     let error = String::from_utf8(output.stderr).unwrap();

@@ -328,7 +328,7 @@ impl Exchanges {
         Some(exchange)
     }
 
-    /// Starts `step` with as many items as the background budget allows, or waits if the budget is used up. Finishes
+    /// Starts `step` with as many items as the background budget allows, or waits if the budget is used up. It finishes
     /// the exchange if there is nothing left to do.
     fn start_step(&mut self, cx: &mut Cx, step: Step) {
         let repairs_max = self.repairs_max();

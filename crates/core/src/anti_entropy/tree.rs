@@ -174,7 +174,7 @@ mod tests {
         Key::new(b"b", format!("{name}").as_bytes())
     }
 
-    /// Compares two trees like an exchange does. Returns the number of hashes that one side sends, and the leaves
+    /// Compares two trees like an exchange does. It returns the number of hashes that one side sends, and the leaves
     /// that differ.
     fn compare(ours: &MerkleTree, theirs: &MerkleTree) -> (usize, BTreeSet<u16>) {
         let (mut sent, mut differing) = (1, BTreeSet::new());

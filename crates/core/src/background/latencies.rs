@@ -75,8 +75,8 @@ impl Latencies {
         self.count
     }
 
-    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth. Returns zero if
-    /// there are no latencies.
+    /// Returns the quantile `part / whole` of the recorded latencies, rounded up by at most an eighth. It returns zero
+    /// if there are no latencies.
     pub fn quantile(&self, part: u64, whole: u64) -> Duration {
         if self.count == 0 {
             return Duration::ZERO;

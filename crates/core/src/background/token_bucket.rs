@@ -12,7 +12,6 @@ const TOKENS_PER_RECORD: i64 = 1_000_000_000;
 /// A batch is the work of one second, divided by this number. Small batches limit the bursts that foreground requests
 /// have to wait for.
 const BATCHES_PER_SECOND: u32 = 50;
-/// The capacity of the bucket, in batches.
 const CAPACITY_BATCHES: u32 = 5;
 
 #[derive(Debug)]

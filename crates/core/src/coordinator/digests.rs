@@ -48,7 +48,7 @@ mod tests {
     }
 
     /// Plays a get. The first home is asked for its state, and all others send digests. A slow home never sends its state.
-    /// Returns the digests of all states that were sent, in order.
+    /// The function returns the digests of all states that were sent, in order.
     fn states_sent(homes: &[(u8, bool)]) -> Vec<Digest> {
         let mut sent: Vec<Digest> = Vec::new();
         let mut homes: Vec<Home> = homes

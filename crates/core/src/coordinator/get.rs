@@ -396,7 +396,7 @@ impl Get {
         states.find(|state| state.digest() == digest).cloned()
     }
 
-    /// Reads from the next fallback, preferably one that is not suspected. Returns `false` if no fallback is left.
+    /// Reads from the next fallback, preferably one that is not suspected. It returns `false` if no fallback is left.
     fn read_from_fallback(&mut self, cx: &mut Cx, op: OpId) -> bool {
         if self.fallbacks.is_empty() {
             return false;
@@ -465,7 +465,7 @@ impl Get {
         read.reply = Some(result);
     }
 
-    /// Reports nodes that have exceeded the timeout to the failure detection, each once. Returns their number.
+    /// Reports nodes that have exceeded the timeout to the failure detection, each once. It returns their number.
     fn record_timeouts(&mut self, cx: &mut Cx) -> usize {
         let me = cx.me();
         let sent_before = cx.time().0.saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
@@ -494,8 +494,8 @@ impl Get {
         self.not_found.basic_quorum && self.merged.is_empty() && self.homes_without_key() >= majority
     }
 
-    /// Returns the result of a get whose quorum is not met, although no node is left to ask. Returns `None` if a node that
-    /// was asked can still reply.
+    /// Returns the result of a get whose quorum is not met, although no node is left to ask. It returns `None` if a
+    /// node that was asked can still reply.
     ///
     /// If `notfound_ok` is off and no node has a copy, one "not found" from a home is enough for a "not found" response.
     /// If some nodes have not replied, so many homes must lack the key that W nodes cannot have acknowledged a write.

@@ -266,7 +266,7 @@ impl Listings {
         self.pending.insert(op, call);
     }
 
-    /// Sends the next part to the caller if it is complete. Otherwise, requests the missing pages.
+    /// Sends the next part to the caller if it is complete. Otherwise, it requests the missing pages.
     fn advance(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.get_mut(&call) else { return };
         if !listing.is_part_requested {

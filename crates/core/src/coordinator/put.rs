@@ -560,8 +560,8 @@ impl Put {
         }
     }
 
-    /// While ownership moves, stores hints for unavailable homes at once if no fallback is left. Homes of the other set can
-    /// then have their votes, so the client does not have to wait for a timeout.
+    /// While ownership moves, the function stores hints for unavailable homes at once if no fallback is left. Homes of
+    /// the other set can then have their votes, so the client does not have to wait for a timeout.
     fn replace_unavailable_homes(&mut self, cx: &mut Cx, op: OpId) {
         if !self.request.needs.sloppy || !self.tally.is_joint() {
             return;

@@ -78,7 +78,7 @@ impl Counter {
         self.0.values().map(|count| 16 + 10 * count.recent.len() as u64).sum()
     }
 
-    /// Adds `amount` with the dot `dot`. Does nothing if some count remembers `request`. If the count of the actor
+    /// Adds `amount` with the dot `dot`. It does nothing if some count remembers `request`. If the count of the actor
     /// already has this very dot, the same operation has changed this counter before, because it names the counter more
     /// than once. The amount is then added as well.
     pub(super) fn increment(&mut self, dot: Dot, request: RequestId, amount: i64) {

@@ -69,7 +69,7 @@ impl DeferredRemovals {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
 
-    /// Stops waiting for the dots in `clock` and for those of `foreign` versions. Deletes the removes that are then
+    /// Stops waiting for the dots in `clock` and for those of `foreign` versions. It deletes the removes that are then
     /// complete.
     pub(super) fn remove_arrived(&mut self, clock: &VersionVector, foreign: &[Dot]) {
         for (dots, removals) in core::mem::take(&mut self.0) {

@@ -31,7 +31,8 @@ impl Hll {
         Self { precision, registers: vec![0; 1 << precision] }
     }
 
-    /// Creates a HyperLogLog from its registers. Returns `None` if their number or one of their values is impossible.
+    /// Creates a HyperLogLog from its registers. It returns `None` if their number or one of their values is
+    /// impossible.
     pub fn from_registers(registers: Vec<u8>) -> Option<Self> {
         let precision = u8::try_from(registers.len().checked_ilog2()?).ok()?;
         let fits = registers.len() == 1 << precision

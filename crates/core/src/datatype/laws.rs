@@ -88,7 +88,7 @@ impl World {
         held.map_or_else(|| DataType::new(kind), |value| (*value).clone())
     }
 
-    /// Lets all stores exchange their states until they agree. Returns the value that they agree on.
+    /// Lets all stores exchange their states until they agree. It returns the value that they agree on.
     fn converge(&mut self, kind: Kind) -> DataType {
         for _ in 0..2 {
             for from in 0..STORES {

@@ -94,7 +94,7 @@ impl FieldValue {
 }
 
 impl Map {
-    /// Marks `field` as changed by `dot`, and creates the field if necessary. Returns its value.
+    /// Marks `field` as changed by `dot`, and creates the field if necessary. The function returns its value.
     pub(super) fn touch(&mut self, dot: Dot, field: Field) -> &mut FieldValue {
         let kind = field.kind;
         let entry =

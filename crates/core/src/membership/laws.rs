@@ -143,7 +143,7 @@ impl World {
         }
     }
 
-    /// Lets all nodes gossip until no state changes any more. Returns `false` if this does not end.
+    /// Lets all nodes gossip until no state changes any more. It returns `false` if this does not end.
     fn gossip(&mut self) -> bool {
         for _ in 0..40 {
             let before = self.0.clone();

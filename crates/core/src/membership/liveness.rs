@@ -53,7 +53,8 @@ impl Liveness {
         self.peers.iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(&node, _)| node)
     }
 
-    /// Records a message from `node`, which proves that the node is up. Returns whether it was suspected before.
+    /// Records a message from `node`, which proves that the node is up. The function returns whether it was suspected
+    /// before.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.last_heard = now;
@@ -62,7 +63,7 @@ impl Liveness {
     }
 
     /// Records that `node` has not answered a request that was sent at `asked_at`. This does not count if a message
-    /// from the node has arrived since. Returns whether the node has become suspected now.
+    /// from the node has arrived since. The function returns whether the node has become suspected now.
     pub fn missed(&mut self, node: NodeId, asked_at: Instant, suspect_after: u32) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         if peer.is_suspected || (peer.last_heard >= asked_at && peer.last_heard > Instant(0)) {
@@ -73,7 +74,7 @@ impl Liveness {
         peer.is_suspected
     }
 
-    /// Suspects `node`, because other members do. Returns whether it was not suspected before.
+    /// Suspects `node`, because other members do. The function returns whether it was not suspected before.
     pub fn declared_down(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         !core::mem::replace(&mut peer.is_suspected, true)

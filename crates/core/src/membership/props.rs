@@ -40,7 +40,6 @@ impl Bucket {
         Self { bucket_type: key.bucket_type().to_vec(), name: key.bucket().to_vec() }
     }
 
-    /// Checks whether `key` is a key of this bucket.
     pub fn contains(&self, key: &Key) -> bool {
         self.name == key.bucket() && self.bucket_type == key.bucket_type()
     }

@@ -205,7 +205,7 @@ pub(super) fn has_remaining_data(env: &Env) -> bool {
 }
 
 /// Returns the boot in which this node's store held more than at the start of the current boot. `remembered` is what a
-/// peer remembers of the store. Returns `None` if the store has lost nothing since.
+/// peer remembers of the store. The function returns `None` if the store has lost nothing since.
 pub(super) fn boot_that_held_more(remembered: Option<StoreMark>, env: &Env) -> Option<u64> {
     let (remembered, own) = (remembered?, env.mark_at_start()?);
     let is_noticed = env.config.flaw != Some(Flaw::CopyTakenForLatest);

@@ -345,7 +345,8 @@ impl Swim {
         out.push(SwimEffect::Send { to: from, payload: Bytes::from(answer) });
     }
 
-    /// If other nodes know a greater identity of this node than its current one, takes an even greater one.
+    /// If other nodes know a greater identity of this node than its current one, the function takes an even greater
+    /// one.
     fn outgrow_known_identities(&mut self, now: Instant, packet: &Packet, out: &mut Vec<SwimEffect>) {
         let of_me = packet.news.iter().map(|news| *news.id()).filter(|identity| identity.node == self.me);
         let greatest = of_me.fold(packet.header.dst, Ord::max);

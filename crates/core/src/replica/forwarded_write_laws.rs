@@ -61,7 +61,7 @@ struct World {
 }
 
 impl World {
-    /// Runs all steps. Returns whether the law held after each of them.
+    /// Runs all steps. It returns whether the law held after each of them.
     fn run(policy: Policy, steps: &[Step]) -> bool {
         let (records, clients) = Default::default();
         let mut world =
@@ -118,8 +118,8 @@ impl World {
         self.apply(at, [write.request].into(), &update)
     }
 
-    /// Applies an update to store `at`. Returns whether the law holds: the store shows no write that was known to the
-    /// client of another write that the store had or `received`.
+    /// Applies an update to store `at`. It returns whether the law holds: the store shows no write that was known to
+    /// the client of another write that the store had or `received`.
     fn apply(&mut self, at: usize, mut received: BTreeSet<RequestId>, update: &Update) -> bool {
         received.extend(requests(&self.records[at].siblings));
         let (record, change) = update.apply(Some(&self.records[at])).expect("nothing is refused here");

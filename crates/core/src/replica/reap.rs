@@ -1,4 +1,4 @@
-//! Reaping: deletes a tombstone once no older version of its key can come back.
+//! Reaping deletes a tombstone once no older version of its key can come back.
 //!
 //! The first home of a key asks **every** member of the cluster, and not only the homes:
 //!
@@ -111,7 +111,8 @@ impl Reaper {
     }
 
     /// Abandons the current round if it has timed out, and begins the next scan for tombstones. Tombstones that all
-    /// members have agreed on once get a few more rounds. Returns the same as [`on_agree`](Self::on_agree).
+    /// members have agreed on once get a few more rounds. The function returns the same as
+    /// [`on_agree`](Self::on_agree).
     pub fn on_timer(&mut self, cx: &mut Cx) -> Option<u64> {
         Self::schedule_scan(cx);
         if let Some(round) = self.round.take_if(|round| round.deadline <= cx.time()) {
@@ -228,8 +229,9 @@ impl Reaper {
     }
 
     /// Handles the reply of `from`: it agrees to reap these keys, and its fence is `fence`. If this was the last reply, and
-    /// all members have agreed on some keys for the first time, returns the highest fence of any member. All members must
-    /// then raise their fence above it. If another round follows at once, the fence is returned after that round.
+    /// all members have agreed on some keys for the first time, the function returns the highest fence of any member.
+    /// All members must then raise their fence above it. If another round follows at once, the fence is returned after
+    /// that round.
     pub fn on_agree(&mut self, cx: &mut Cx, from: NodeId, op: OpId, keys: &[Key], fence: u64) -> Option<u64> {
         let round = self.round.as_mut().filter(|round| round.op == op)?;
         if fence < round.fence || !round.unanswered.remove(&from) {
@@ -250,7 +252,7 @@ impl Reaper {
     }
 
     /// Ends the round. Tombstones on which all members have agreed for the first time get a second round. Those with a
-    /// second agreement are deleted by all homes. Returns the same as [`on_agree`](Self::on_agree).
+    /// second agreement are deleted by all homes. The function returns the same as [`on_agree`](Self::on_agree).
     fn apply_agreement(&mut self, cx: &mut Cx) -> Option<u64> {
         let (Some(round), Some(reap_after)) = (self.round.take(), cx.env.config.reap_after) else {
             return None;
@@ -288,8 +290,8 @@ impl Reaper {
         if self.round.is_none() { self.fence_to_exceed.take() } else { None }
     }
 
-    /// Counts a round in which not all members replied. Removes the candidate if its first round failed, or if too
-    /// many rounds have failed.
+    /// Counts a round in which not all members replied. The function removes the candidate if its first round failed,
+    /// or if too many rounds have failed.
     fn count_failed_round(&mut self, key: Key) {
         let Entry::Occupied(mut entry) = self.candidates.entry(key) else { return };
         entry.get_mut().failed_rounds += 1;

@@ -42,7 +42,6 @@ pub struct Write {
     pub written_at: WallTime,
 }
 
-/// The content of a write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WriteContent {
     Value(Value),
@@ -85,7 +84,7 @@ impl Hash for WriteContent {
 }
 
 impl Record {
-    /// Adds a hint for each of these homes. Returns those that had none before.
+    /// Adds a hint for each of these homes. It returns those that had none before.
     fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
         let mut add = |home: &NodeId| {
             let at = self.hints.binary_search(home);

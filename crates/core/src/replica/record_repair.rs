@@ -57,7 +57,7 @@ struct Rebuild {
 }
 
 impl Rebuild {
-    /// Creates the rebuild of `key`. Returns `None` if this node is a home of the key and there is no other home to
+    /// Creates the rebuild of `key`. It returns `None` if this node is a home of the key and there is no other home to
     /// ask.
     fn new(cx: &Cx, key: &Key) -> Option<Self> {
         let homes = cx.placement(key, cx.env.config.n).homes();
@@ -100,7 +100,8 @@ impl RecordRebuilder {
         self.records.contains_key(key)
     }
 
-    /// Asks the homes that have not replied. If all have replied, replaces the record with their merged state.
+    /// Asks the homes that have not replied. If all have replied, the function replaces the record with their merged
+    /// state.
     fn continue_rebuild(&mut self, cx: &mut Cx, key: &Key) {
         let Some(rebuild) = self.records.get_mut(key) else { return };
         if rebuild.missing.is_empty() {
@@ -129,7 +130,7 @@ impl RecordRebuilder {
         }
     }
 
-    /// Restarts the rebuild if the ring has changed. Otherwise, removes the homes that have left the cluster.
+    /// Restarts the rebuild if the ring has changed. Otherwise, it removes the homes that have left the cluster.
     fn update_homes(&mut self, cx: &mut Cx, key: &Key) {
         let Some(rebuild) = self.records.get_mut(key) else { return };
         if rebuild.ring == cx.env.cluster.ring.version() {

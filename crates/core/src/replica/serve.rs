@@ -71,7 +71,7 @@ impl ReplicaServer {
     }
 
     /// Rejects a write that was sent with a lower fence than this node's. Such a write may be older than a tombstone
-    /// that was reaped. Returns whether the write was rejected.
+    /// that was reaped. The function returns whether the write was rejected.
     pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
         let is_unfenced = fence == Self::UNFENCED;

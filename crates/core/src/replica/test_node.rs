@@ -97,7 +97,7 @@ impl TestNode {
         core::mem::take(&mut self.events)
     }
 
-    /// Takes the writes and confirmation requests that were sent. Returns their receivers and operations.
+    /// Takes the writes and confirmation requests that were sent. It returns their receivers and operations.
     pub fn take_ops(&mut self) -> Vec<(NodeId, OpId)> {
         let op = |message| match message {
             Message::Replica(ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. }) => op,
@@ -115,7 +115,7 @@ impl TestNode {
         self.take_storage_ops().into_iter().map(update).collect()
     }
 
-    /// Uses up the background budget. Returns the time until background work may continue.
+    /// Uses up the background budget. It returns the time until background work may continue.
     pub fn use_up_background_budget(&mut self) -> Duration {
         let rate = self.run(|cx| cx.env.config.background_rate_max);
         self.run(|cx| cx.background(rate));

@@ -45,8 +45,8 @@ pub struct Claimant {
 ///
 /// # Panics
 ///
-/// Panics if there is no claimant, if one is listed twice, if `partitions` is not a power of two, or if `before` is from
-/// a ring with another number of partitions.
+/// The function panics if there is no claimant, if one is listed twice, if `partitions` is not a power of two, or if
+/// `before` is from a ring with another number of partitions.
 pub fn claim_homes(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
     claim_with(before, claimants, partitions, n, None)
 }
@@ -135,7 +135,7 @@ impl<'a> Assignment<'a> {
         !homes.contains(&node) && zones + empty >= self.zones_min
     }
 
-    /// Keeps the homes of `before` in their places, and fills the empty places. Returns whether there were none.
+    /// Keeps the homes of `before` in their places, and fills the empty places. It returns whether there were none.
     fn keep_and_fill(&mut self, before: &[&[Option<usize>]]) -> bool {
         let mut empty = Vec::new();
         for (partition, before) in before.iter().enumerate() {
@@ -174,7 +174,7 @@ impl<'a> Assignment<'a> {
         }
     }
 
-    /// Goes through all partitions once. Returns whether a home has changed.
+    /// Goes through all partitions once. It returns whether a home has changed.
     fn level_once(&mut self, is_direct: bool) -> bool {
         let mut has_changed = false;
         let partitions = self.homes.len();

@@ -40,7 +40,7 @@ impl Moves {
     ///
     /// # Panics
     ///
-    /// Panics if the lists have different lengths, because the number of partitions of a cluster never changes.
+    /// It panics if the lists have different lengths, because the number of partitions of a cluster never changes.
     pub fn between(before: &[NodeId], after: &[NodeId]) -> Self {
         assert_eq!(before.len(), after.len(), "tables of different rings");
         let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();

@@ -7,7 +7,6 @@ use crate::id::{NodeId, StoreId};
 /// never continued by mistake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Actor {
-    /// The coordinating node.
     pub node: NodeId,
     pub store: StoreId,
     /// The boot in which the actor was created. The store increases this number at every start, and syncs it to disk.

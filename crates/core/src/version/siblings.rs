@@ -49,7 +49,7 @@ pub enum Policy {
     /// Keep every concurrent version. The client that reads them reconciles them.
     #[default]
     KeepSiblings,
-    /// Keep only the version with the latest time, and if times are equal, the one with the higher dot. **Loses
+    /// Keep only the version with the latest time, and if times are equal, the one with the higher dot. **This loses
     /// acknowledged writes**: of two concurrent versions, one is dropped. It can be the one that was written later, by
     /// a clock that is behind. A write never loses against a version that its client had read.
     LastWriteWins,
@@ -64,7 +64,8 @@ pub enum Policy {
     /// write, or later. The forwarded write may have been delayed, and the client that wrote the stored version may
     /// have read it.
     ///
-    /// **Loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write replaces both.
+    /// **This loses acknowledged writes**: of two concurrent versions, one is never shown, and the next write replaces
+    /// both.
     OneValue,
 }
 
@@ -80,7 +81,7 @@ pub struct Digest(pub u128);
 pub struct Siblings(Arc<[Version]>);
 
 impl Siblings {
-    /// Creates a state from any versions. Sorts them, and drops those that another version supersedes.
+    /// Creates a state from any versions. It sorts them, and drops those that another version supersedes.
     pub fn from_versions(mut versions: Vec<Version>) -> Self {
         versions.sort_by_key(|version| version.dot);
         versions.dedup_by_key(|version| version.dot);

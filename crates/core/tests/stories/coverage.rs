@@ -49,7 +49,6 @@ fn set_n_val(cluster: &mut TestCluster, name: &str, n_val: u8) {
     }
 }
 
-/// Lists the buckets at `node`.
 fn buckets(cluster: &mut TestCluster, node: u64) -> Vec<String> {
     let call = cluster.list(node, unlimited_listing(Query::Buckets { bucket_type: "default".into() }));
     key_texts(&cluster.collect_listing(node, call).unwrap())

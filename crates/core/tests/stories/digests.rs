@@ -40,7 +40,8 @@ fn first_letters(cluster: &TestCluster, get: CallId) -> String {
     letters.into_iter().collect()
 }
 
-/// Gets the key from all homes with the help of `node`. Returns the first letters of the values, and the [`replies`].
+/// Gets the key from all homes with the help of `node`. It returns the first letters of the values, and the
+/// [`replies`].
 fn get_from_all(cluster: &mut TestCluster, node: u64) -> (String, (usize, usize)) {
     cluster.log.clear();
     let get = cluster.get(node, Quorum::All);

@@ -34,8 +34,8 @@ mod describe {
     use cartwheel_core::membership::{Cluster, MemberStatus};
     use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaMessage};
 
-    /// Describes an event. Returns `None` for received and recovered partitions, because there are dozens of them. The
-    /// script command `cluster` shows the result.
+    /// Describes an event. It returns `None` for received and recovered partitions, because there are dozens of them.
+    /// The script command `cluster` shows the result.
     pub fn event(node: u64, event: &Event) -> Option<String> {
         let what = match event {
             Event::RingChanged { version, phase } => match phase {
@@ -464,7 +464,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Collects all parts of a listing. Requests each part after the previous one, and waits for late ones.
+    /// Collects all parts of a listing. It requests each part after the previous one, and waits for late ones.
     pub fn collect_listing(&mut self, node: u64, call: CallId) -> Result<Vec<Entry>, CoverageError> {
         let mut all = Vec::new();
         for _ in 0..100_000 {

@@ -65,8 +65,8 @@ impl BodyLimits {
         }
     }
 
-    /// Reads and discards the rest of a body if it is short. Returns whether the body is at its end. If not, the connection
-    /// has to close after the response.
+    /// Reads and discards the rest of a body if it is short. The function returns whether the body is at its end. If
+    /// not, the connection has to close after the response.
     pub(super) async fn discard(&self, body: &mut RequestBody) -> bool {
         if body.incoming.is_end_stream() {
             return true;

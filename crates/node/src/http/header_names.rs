@@ -53,8 +53,8 @@ pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
     response
 }
 
-/// Lets hyper parse a request with these names, and returns its extensions. Returns `None` if hyper does not accept so
-/// many names.
+/// Lets hyper parse a request with these names, and returns its extensions. It returns `None` if hyper does not accept
+/// so many names.
 fn parse<'a>(names: impl Iterator<Item = &'a str>) -> Option<Extensions> {
     let mut head = "GET / HTTP/1.1\r\n".to_owned();
     for name in names {

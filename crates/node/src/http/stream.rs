@@ -41,13 +41,14 @@ pub(super) fn chunk_channel() -> (ChunkSender, ChunkReceiver) {
 }
 
 impl ChunkSender {
-    /// Waits while the channel is full. Ignores the chunk if the client has disconnected.
+    /// Waits while the channel is full. It ignores the chunk if the client has disconnected.
     pub async fn send(&self, chunk: Bytes) {
         _ = self.0.send(Some(chunk)).await;
     }
 
-    /// Runs `work`, which sends the chunks, in a task of its own until the client disconnects. Completes the response
-    /// if all chunks were sent. Otherwise the response is cut off, so that the client notices that it is not complete.
+    /// Runs `work`, which sends the chunks, in a task of its own until the client disconnects. It completes the
+    /// response if all chunks were sent. Otherwise the response is cut off, so that the client notices that it is not
+    /// complete.
     pub fn finish_after(self, work: impl Future<Output = Result<(), Denial>> + Send + 'static) {
         tokio::spawn(async move {
             let result = tokio::select! {

@@ -95,7 +95,7 @@ impl Window {
         self.steps.iter().map(Histogram::len).sum()
     }
 
-    /// Adds `NAME_mean` and Riak's percentiles to `stats`. Returns the number of values in the last minute.
+    /// Adds `NAME_mean` and Riak's percentiles to `stats`. It returns the number of values in the last minute.
     fn summarize(&mut self, now: Instant, name: &str, stats: &mut Map<String, Value>) -> u64 {
         self.advance(now);
         let mut minute = histogram();

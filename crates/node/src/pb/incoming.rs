@@ -56,7 +56,8 @@ impl<'a> FrameReceiver<'a> {
         self.buffer.is_empty()
     }
 
-    /// Waits for the next frame. Fails if the frame has more than `max` bytes. This is cancel-safe: no bytes are lost.
+    /// Waits for the next frame. It fails if the frame has more than `max` bytes. This is cancel-safe: no bytes are
+    /// lost.
     pub async fn next(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),

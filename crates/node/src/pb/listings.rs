@@ -129,8 +129,8 @@ async fn send_bodies(
     Ok(())
 }
 
-/// Sends the finished messages. Fails if the client has sent another request, because it must not do so during a
-/// streamed response.
+/// Sends the finished messages. The function fails if the client has sent another request, because it must not do so
+/// during a streamed response.
 async fn flush_unless_interrupted(out: &mut ResponseWriter<'_>) -> Result<(), RequestFailure> {
     if out.has_new_request().await { Err(Refusal::Busy.into()) } else { Ok(out.flush().await?) }
 }

@@ -16,7 +16,8 @@ fn credentials(node: &str) -> Credentials {
     Credentials { address: "peer=127.0.0.1:1".to_owned(), ..Credentials::plain("shop", node) }
 }
 
-/// Starts the listener of a node n2. Returns its address, the channel of its inputs, and its counters of rejections.
+/// Starts the listener of a node n2. The function returns its address, the channel of its inputs, and its counters of
+/// rejections.
 async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");

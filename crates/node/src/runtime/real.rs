@@ -53,7 +53,7 @@ pub(crate) fn unique() -> u128 {
     })
 }
 
-/// Runs `work`, which may block, on a thread of its own. Fails if `work` panicked.
+/// Runs `work`, which may block, on a thread of its own. It fails if `work` panicked.
 pub(crate) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {

@@ -84,7 +84,7 @@ impl<T: Send + 'static> JoinSet<T> {
         self.0.push(tokio::spawn(task));
     }
 
-    /// Waits until a task has ended. Returns `None` if the set is empty. This is cancel-safe.
+    /// Waits until a task has ended. It returns `None` if the set is empty. This is cancel-safe.
     pub async fn join_next(&mut self) -> Option<Result<T, JoinError>> {
         if self.0.is_empty() {
             return None;

@@ -357,7 +357,7 @@ impl Principal {
     }
 }
 
-/// Returns the hash that the password of `name` must match, or `None` if the user needs no password. Fails if no
+/// Returns the hash that the password of `name` must match, or `None` if the user needs no password. It fails if no
 /// password would be accepted. The error is for the log.
 fn required_hash<'a>(
     policy: &'a Policy,

@@ -76,7 +76,7 @@ impl Entry {
         serde_json::json!(list).to_string().into_bytes()
     }
 
-    /// Parses the name of an entry. Returns `None` for an entry that this release does not know, and which must
+    /// Parses the name of an entry. It returns `None` for an entry that this release does not know, and which must
     /// therefore not change.
     pub fn of_name(name: &[u8]) -> Option<Self> {
         let list: Vec<String> = serde_json::from_slice(name).ok()?;

@@ -58,8 +58,8 @@ impl Authority {
     }
 }
 
-/// Lets `caller` connect to `callee`, which should be n2. Returns the result of each side. The caller only knows that
-/// it was accepted when it gets an answer, so both sides send a byte.
+/// Lets `caller` connect to `callee`, which should be n2. It returns the result of each side. The caller only knows
+/// that it was accepted when it gets an answer, so both sides send a byte.
 async fn connect(caller: &Transport, callee: &Transport) -> (Result<u8, String>, Result<Proof, String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address: SocketAddr = listener.local_addr().expect("an address");

@@ -85,7 +85,8 @@ impl Transport {
         Ok(Box::new(stream.map_err(|error| explain(&error))?))
     }
 
-    /// Runs the TLS handshake on an incoming connection, if TLS is configured. Also returns what the caller has proven.
+    /// Runs the TLS handshake on an incoming connection, if TLS is configured. It also returns what the caller has
+    /// proven.
     pub async fn accept(&self, stream: impl ByteStream + 'static) -> Result<(Stream, Proof), String> {
         let Some(tls) = &self.0 else { return Ok((Box::new(stream), Proof::NoTls)) };
         let acceptor = TlsAcceptor::from(Arc::clone(&tls.files.present().server));

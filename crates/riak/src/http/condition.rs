@@ -1,5 +1,5 @@
-//! Conditional requests: compares the object with the copy that a reader already has, and checks the preconditions of a
-//! request.
+//! Handles conditional requests: it compares the object with the copy that a reader already has, and checks the
+//! preconditions of a request.
 //!
 //! To check the preconditions of a write or a delete, the node reads the key first, like Riak. **This is not atomic**: the
 //! preconditions of two concurrent requests can both hold.

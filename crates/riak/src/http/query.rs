@@ -124,7 +124,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Parses a quorum that may be 0. Returns `None` if the bucket's default applies.
+    /// Parses a quorum that may be 0. It returns `None` if the bucket's default applies.
     fn optional_quorum(&self, name: &'static str) -> Result<Option<Quorum>, Refusal> {
         let quorum = self.quorum(name)?.filter(|quorum| *quorum != Quorum::Default);
         quorum.map(|quorum| self.count(quorum).map(|_| quorum)).transpose()

@@ -17,7 +17,7 @@ use crate::vtag;
 const TAG_LIST: &str = "text/plain";
 const MULTIPART: &str = "multipart/mixed";
 
-/// Selects the format of the response to a read. Returns `None` if the client accepts neither format.
+/// Selects the format of the response to a read. It returns `None` if the client accepts neither format.
 pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }

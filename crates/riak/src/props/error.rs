@@ -30,7 +30,8 @@ impl PropertyError {
         Self { name: name.to_owned(), problem: Problem::Ours(sentence.into()) }
     }
 
-    /// Converts an error of the core. Returns `None` if the problem is not a property: the bucket type does not exist.
+    /// Converts an error of the core. It returns `None` if the problem is not a property: the bucket type does not
+    /// exist.
     pub fn of(error: &PropsError) -> Option<Self> {
         let ours = |name: &str| Some(Self::ours(name, error.to_string()));
         match error {

@@ -77,7 +77,7 @@ impl Exchange {
         replaced.translate(&self.request_body)
     }
 
-    /// Compares our response with Riak's. Returns a description of the difference.
+    /// Compares our response with Riak's. It returns a description of the difference.
     pub fn compare(&self, response: &Response, replaced: &mut ReplacedValues) -> Result<(), String> {
         let ours: BTreeMap<String, String> = response
             .headers()

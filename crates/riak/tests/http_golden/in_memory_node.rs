@@ -99,7 +99,6 @@ impl InMemoryNode {
         }
     }
 
-    /// Returns the id of the next write.
     fn next_request(&self) -> RequestId {
         RequestId(u128::from(self.writes) + 1)
     }

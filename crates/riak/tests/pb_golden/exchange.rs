@@ -11,7 +11,6 @@ pub struct Exchange {
     pub answers: Vec<ResponsePart>,
 }
 
-/// A part of a recorded response.
 #[derive(Debug)]
 pub enum ResponsePart {
     Frame(Frame),

@@ -265,7 +265,7 @@ impl Fault {
         }
     }
 
-    /// Replaces the node numbers, or removes them where `rename` returns `None`. Returns whether an effect is left.
+    /// Replaces the node numbers, or removes them where `rename` returns `None`. It returns whether an effect is left.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
         let list = |nodes: &mut Vec<u32>| {
             *nodes = nodes.iter().filter_map(|node| rename(*node)).collect();

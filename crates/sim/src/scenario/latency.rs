@@ -56,7 +56,7 @@ pub struct Bucket {
 }
 
 impl Latency {
-    /// Checks the parameters. Returns the name of a wrong setting, and a message that says what is allowed.
+    /// Checks the parameters. It returns the name of a wrong setting, and a message that says what is allowed.
     pub(crate) fn problem(&self) -> Option<(&'static str, String)> {
         match self {
             Self::Uniform { min, max } if min > max => {

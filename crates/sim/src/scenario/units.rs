@@ -114,10 +114,10 @@ impl<'de> Deserialize<'de> for TargetSpec {
 pub struct Chance(pub(crate) u64);
 
 impl Chance {
-    /// The probability 0.
+    /// The probability of an event that cannot happen.
     pub const NEVER: Self = Self(0);
 
-    /// Converts a probability from 0 to 1. Returns `None` for all other numbers.
+    /// Converts a probability from 0 to 1. It returns `None` for all other numbers.
     pub fn from_probability(probability: f64) -> Option<Self> {
         // Multiplying by a power of two is exact.
         (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))

@@ -33,7 +33,7 @@ pub struct VisitSpec {
     pub write: Option<RequestSpec>,
 }
 
-/// The action of a visit.
+/// The combination of a read and a write that a client performs on one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VisitAction {

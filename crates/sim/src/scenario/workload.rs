@@ -97,7 +97,7 @@ pub enum ArrivalSpec {
     Open { rate: f64 },
 }
 
-/// The popularity of the keys.
+/// The distribution from which clients draw the key of each visit.
 #[allow(missing_docs, reason = "the fields are described below")]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]

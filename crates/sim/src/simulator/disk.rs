@@ -300,7 +300,7 @@ impl Disk {
         Ok(change)
     }
 
-    /// Begins a sync of all updates so far. Returns false if one runs, nothing is unsynced, or the disk is full.
+    /// Begins a sync of all updates so far. It returns false if one runs, nothing is unsynced, or the disk is full.
     pub fn begin_sync(&mut self) -> Result<bool, FileError> {
         self.log.write()
     }
@@ -429,7 +429,7 @@ impl Disk {
         copy
     }
 
-    /// Deletes the record of `key` without informing the node. Returns whether there was one.
+    /// Deletes the record of `key` without informing the node. It returns whether there was one.
     pub fn wipe_key(&mut self, key: &Key) -> bool {
         let was_stored = self.records.contains_key(key);
         self.replace_record(key, None);
@@ -437,7 +437,7 @@ impl Disk {
         was_stored
     }
 
-    /// Damages the record of `key`, so that it fails its checksum from now on. Returns whether there was a record.
+    /// Damages the record of `key`, so that it fails its checksum from now on. It returns whether there was a record.
     pub fn damage_key(&mut self, key: &Key) -> bool {
         let was_stored = self.wipe_key(key);
         if was_stored {
@@ -446,7 +446,7 @@ impl Disk {
         was_stored
     }
 
-    /// Reads the siblings of `key` for the node. Fails if the record is damaged.
+    /// Reads the siblings of `key` for the node. It fails if the record is damaged.
     pub fn load(&self, key: &Key) -> Result<Siblings, StorageError> {
         if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key).clone()) }
     }
@@ -455,7 +455,7 @@ impl Disk {
         self.damaged.contains(key)
     }
 
-    /// Replaces the record of `key`, and updates the hash tree and the indexes. Returns the old record.
+    /// Replaces the record of `key`, and updates the hash tree and the indexes. It returns the old record.
     fn replace_record(&mut self, key: &Key, record: Option<&Record>) -> Option<Record> {
         self.has_right_trees.set(false);
         let before = match record {

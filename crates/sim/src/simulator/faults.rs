@@ -223,7 +223,7 @@ impl Simulator<'_> {
     }
 
     /// Pauses a node, but not longer than until all faults end. All events for the node wait until the end of the pause.
-    /// Returns the added time.
+    /// The function returns the added time.
     fn pause(&mut self, node: u32, lasts: Span) -> u64 {
         let process = &mut self.processes[node as usize];
         let begin = process.paused_until_ns.max(self.now);
@@ -351,7 +351,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Cuts the power of a node. Returns the number of the start that ended, if the node was running.
+    /// Cuts the power of a node. It returns the number of the start that ended, if the node was running.
     pub(super) fn lose_power(&mut self, node: u32) -> Option<u32> {
         let process = &mut self.processes[node as usize];
         let was_running = process.node.take().is_some();
@@ -367,7 +367,7 @@ impl Simulator<'_> {
         None
     }
 
-    /// Kills the process of a running node. Returns the number of the start that ended.
+    /// Kills the process of a running node. It returns the number of the start that ended.
     fn kill(&mut self, node: u32) -> Option<u32> {
         let process = &mut self.processes[node as usize];
         process.node.take()?;
@@ -375,7 +375,7 @@ impl Simulator<'_> {
         Some(self.finish_abrupt_stop(node, &loss, Counter::Kills))
     }
 
-    /// Finishes a stop that gave the node no time to sync its updates. Returns the number of the start that ended.
+    /// Finishes a stop that gave the node no time to sync its updates. It returns the number of the start that ended.
     fn finish_abrupt_stop(&mut self, node: u32, loss: &Loss, stops: Counter) -> u32 {
         self.count_loss(node, loss, stops);
         self.finish_stop(node)
@@ -389,7 +389,7 @@ impl Simulator<'_> {
         self.count(stops);
     }
 
-    /// Stops a running node cleanly. Returns the number of the start that ended.
+    /// Stops a running node cleanly. It returns the number of the start that ended.
     fn stop(&mut self, node: u32) -> Option<u32> {
         let process = &mut self.processes[node as usize];
         process.node.take()?;
@@ -399,7 +399,7 @@ impl Simulator<'_> {
         Some(self.finish_stop(node))
     }
 
-    /// Reports that `node` has stopped, and breaks its connections. Returns the number of the start that ended.
+    /// Reports that `node` has stopped, and breaks its connections. It returns the number of the start that ended.
     fn finish_stop(&mut self, node: u32) -> u32 {
         let start = self.processes[node as usize].starts;
         self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));

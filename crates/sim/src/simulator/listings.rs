@@ -46,7 +46,7 @@ impl Simulator<'_> {
         self.begin_listing((number % nodes) as u32, number / nodes);
     }
 
-    /// Starts the listing with this number at `node`. Returns `None` if the node is down.
+    /// Starts the listing with this number at `node`. It returns `None` if the node is down.
     fn begin_listing(&mut self, node: u32, number: u64) -> Option<CallId> {
         self.listings.begun += 1;
         self.processes[node as usize].node.as_ref()?;
@@ -102,7 +102,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Starts the next listing of the final round, if none is running. Returns whether the final round is complete.
+    /// Starts the next listing of the final round, if none is running. It returns whether the final round is complete.
     pub(super) fn finish_listings(&mut self) -> bool {
         if self.scenario.listing.is_none() {
             return true;

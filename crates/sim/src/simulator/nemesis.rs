@@ -176,8 +176,8 @@ impl Nemesis {
         exponential(&mut self.stream, self.spec.every)
     }
 
-    /// Draws the next fault, which begins now. Returns `None` if the budget does not allow the drawn fault. `up` lists
-    /// the running nodes, counted from 1. `down` is the number of other nodes, which are down but will run again.
+    /// Draws the next fault, which begins now. It returns `None` if the budget does not allow the drawn fault. `up`
+    /// lists the running nodes, counted from 1. `down` is the number of other nodes, which are down but will run again.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
         if let Some(fault) = self.next_fault.take() {
             return Some(fault);
@@ -201,7 +201,7 @@ impl Nemesis {
         Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(1_000_000))
     }
 
-    /// Draws a fault of `kind` at `node`. Returns `None` if the budget does not allow it.
+    /// Draws a fault of `kind` at `node`. The function returns `None` if the budget does not allow it.
     fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Option<Fault> {
         let fault = self.draw_settings(kind, lasts, node)?;
         self.budget.allows(&fault, down).then_some(fault)
@@ -332,13 +332,13 @@ impl Nemesis {
         FaultKind::Crash
     }
 
-    /// Draws a set of nodes for one side of a partition. Returns `None` if one of the sides is empty.
+    /// Draws a set of nodes for one side of a partition. It returns `None` if one of the sides is empty.
     fn draw_side(&mut self) -> Option<Vec<u32>> {
         let side: Vec<u32> = (1..=self.nodes).filter(|_| self.stream.below(2) == 1).collect();
         (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)
     }
 
-    /// Draws a node. Returns `None` if it is `node`.
+    /// Draws a node. The function returns `None` if it is `node`.
     fn draw_peer(&mut self, node: u32) -> Option<u32> {
         let other = self.stream.between(1, u64::from(self.nodes)) as u32;
         (other != node).then_some(other)

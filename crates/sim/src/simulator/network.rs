@@ -65,7 +65,7 @@ impl Network {
         }
     }
 
-    /// Sends `message`. Returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
+    /// Sends `message`. It returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
     pub fn send(
         &mut self,
         now_ns: u64,
@@ -101,7 +101,8 @@ impl Network {
         [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
     }
 
-    /// Queues a message on a link with limited bandwidth. Returns the time until it is transmitted, in nanoseconds.
+    /// Queues a message on a link with limited bandwidth. The function returns the time until it is transmitted, in
+    /// nanoseconds.
     fn transmit(&mut self, now_ns: u64, (from, to): (u32, u32), bytes: u64) -> u64 {
         let free_at_ns = &mut self.free_at_ns[from as usize * self.nodes + to as usize];
         let transmission_ns = bytes.saturating_mul(1_000_000_000) / (self.spec.bandwidth_kib * 1_024);

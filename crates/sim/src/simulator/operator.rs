@@ -120,7 +120,8 @@ impl Simulator<'_> {
         self.handle(at, Input::Admin(AdminRequest { call, op }));
     }
 
-    /// Ends a task if all nodes know the change. Starts it again if none does, because the change was lost.
+    /// Ends a task if all nodes know the change. The function starts it again if none does, because the change was
+    /// lost.
     fn check_change(&mut self, task: usize) {
         let entry = &self.operator.tasks[task];
         let running = self.processes.iter().filter_map(|process| process.node.as_ref());

@@ -532,8 +532,8 @@ impl Oracle {
         self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
     }
 
-    /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. Returns
-    /// whether an inspection was due.
+    /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. It
+    /// returns whether an inspection was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
         if snapshot.at_ns < self.last_inspection_ns + INSPECTION_INTERVAL_NS {
             return false;
@@ -601,7 +601,7 @@ impl Oracle {
         self.once_per_request.done_twice_count()
     }
 
-    /// Checks the final state of the run. Returns all violations, including those from `verdict`.
+    /// Checks the final state of the run. It returns all violations, including those from `verdict`.
     pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, verdict: &Verdict) -> Findings {
         self.ring_converge.finish(snapshot, &mut self.findings);
         PlacementOracle::finish(snapshot, ring, &mut self.findings);

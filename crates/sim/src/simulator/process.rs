@@ -78,7 +78,7 @@ impl DiskErrors {
         now_ns < until_ns && draws().below(u64::from(one_in)) == 0
     }
 
-    /// Decides whether `op` fails now. If so, returns the counter for the error.
+    /// Decides whether `op` fails now. If so, the function returns the counter for the error.
     fn fails_op(self, op: &StorageOp, now_ns: u64, draws: impl FnOnce() -> Draws) -> Option<Counter> {
         let ((until_ns, one_in), counter) = match op {
             StorageOp::Apply { .. } | StorageOp::SaveCluster { .. } => (self.writes, Counter::WriteErrors),
@@ -190,7 +190,7 @@ impl Process {
         &self.config
     }
 
-    /// Gives the store a new id if the disk has lost data and noticed it. Returns whether it did.
+    /// Gives the store a new id if the disk has lost data and noticed it. The function returns whether it did.
     fn renew_store(&mut self) -> bool {
         let has_lost_data = self.disk.has_lost_data();
         if has_lost_data {
@@ -437,7 +437,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Writes the next batch to the journal. Returns whether a sync of the batch has to be scheduled.
+    /// Writes the next batch to the journal. It returns whether a sync of the batch has to be scheduled.
     pub(super) fn write_batch(&mut self, node: u32) -> bool {
         let written = self.processes[node as usize].disk.begin_sync();
         written.unwrap_or_else(|_| {

@@ -187,7 +187,7 @@ impl Recorder {
         }
     }
 
-    /// Records a message about the client request with this index. Returns the index of the message.
+    /// Records a message about the client request with this index. It returns the index of the message.
     fn send_client_message(
         &mut self,
         at: u64,

@@ -41,7 +41,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Begins the phase of rest, because all homes agree. Ends the run if the scenario has no such phase.
+    /// Begins the phase of rest, because all homes agree. It ends the run if the scenario has no such phase.
     pub(super) fn begin_rest(&mut self) {
         if self.scenario.rest.is_zero() || !self.scenario.cluster.converges() {
             self.converged = true;
@@ -51,7 +51,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Reads some keys. Ends the run after enough rest, or after the maximum time.
+    /// Reads some keys. It ends the run after enough rest, or after the maximum time.
     pub(super) fn continue_rest(&mut self) {
         let rest_ns = self.scenario.rest.ns();
         // Each key is read about twice during the phase.

@@ -29,7 +29,8 @@ pub fn run_recorded(scenario: &Scenario, seed: u64) -> (Report, Recording) {
     (simulator.report(), recording)
 }
 
-/// Runs `scenario` until the time in `question`. Returns the state of its key and node, and the recording so far.
+/// Runs `scenario` until the time in `question`. The function returns the state of its key and node, and the recording
+/// so far.
 pub fn replay(
     scenario: &Scenario,
     seed: u64,
@@ -250,7 +251,7 @@ impl Simulator<'_> {
     }
 }
 
-/// Describes a read or an update of `key`. Returns `None` for all other requests.
+/// Describes a read or an update of `key`. It returns `None` for all other requests.
 fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     match op {
         StorageOp::Read { key: read } if read == key => Some("to read it".into()),

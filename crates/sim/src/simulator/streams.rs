@@ -34,7 +34,7 @@ pub enum Component {
     Mutation,
     /// The crashes of a client.
     Outages { client: u32 },
-    /// The popularity of keys.
+    /// The order of the keys, from the most popular to the least popular.
     Keys,
 }
 

@@ -41,7 +41,7 @@ fn put(n: u64, value: &[u8]) -> Update {
     }
 }
 
-/// Runs a committer with exactly `updates` in its queue, with tickets from 1 on. Returns the completions.
+/// Runs a committer with exactly `updates` in its queue, with tickets from 1 on. It returns the completions.
 fn run_committer(opened: &OpenedStore, updates: Vec<(Key, Update)>) -> Vec<StorageCompletion> {
     let (queue, to_apply) = mpsc::channel();
     for (ticket, (key, update)) in (1..).map(Ticket).zip(updates) {

@@ -356,8 +356,8 @@ impl DatabaseState {
         )
     }
 
-    /// Writes `entries`, which must be in the order of their keys, to new tables. After a failure, remembers the files that
-    /// it has left behind.
+    /// Writes `entries`, which must be in the order of their keys, to new tables. After a failure, the function
+    /// remembers the files that it has left behind.
     pub fn add_tables(
         &self,
         keyspace: Keyspace,
@@ -425,8 +425,8 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Runs the next merge in `keyspace`, and returns true if there was one. If there is too little free space, runs all
-    /// of them, and returns false.
+    /// Runs the next merge in `keyspace`, and returns true if there was one. If there is too little free space, the
+    /// function runs all of them, and returns false.
     fn merge(&self, keyspace: Keyspace) -> Result<bool, EngineError> {
         let Limits { table_bytes, merged_flushes, .. } = self.limits();
         let usual = Leveled::default().with_table_target_size(table_bytes).with_l0_threshold(merged_flushes);
@@ -444,7 +444,7 @@ impl DatabaseState {
         Ok(())
     }
 
-    /// Runs the merge that `strategy` chooses. Returns false if there is nothing left to merge.
+    /// Runs the merge that `strategy` chooses. It returns false if there is nothing left to merge.
     pub fn merge_once(&self, keyspace: Keyspace, strategy: &Arc<Leveled>) -> Result<bool, EngineError> {
         if lock(&self.tasks.state).is_closing {
             return Ok(false);
@@ -458,8 +458,8 @@ impl DatabaseState {
         Ok(tree.current_version().id() != version)
     }
 
-    /// Runs one merge, and shows the new tables to readers. After a failure, remembers the files that the merge has
-    /// left behind.
+    /// Runs one merge, and shows the new tables to readers. After a failure, the function remembers the files that the
+    /// merge has left behind.
     pub fn run_merge(
         &self,
         keyspace: Keyspace,
@@ -501,7 +501,8 @@ impl DatabaseState {
         }
     }
 
-    /// Returns true if `done` is a permanent failure. Logs each error, but a continuing lack of free space only once.
+    /// Returns true if `done` is a permanent failure. It logs each error, but a continuing lack of free space only
+    /// once.
     fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
         let did_lack_room = std::mem::replace(lacks_room, matches!(done, Err(EngineError::NoRoom)));
         let Err(error) = done else { return false };

@@ -29,8 +29,8 @@ pub fn exists(path: &Path) -> bool {
 }
 
 /// Converts the database in `from` to a new one in `to`, where nothing may exist yet. The old database stays as it is.
-/// The new one is durable, except for the name of its directory. Returns false if batches of the old journal that were
-/// synced could not be read.
+/// The new one is durable, except for the name of its directory. The function returns false if batches of the old
+/// journal that were synced could not be read.
 ///
 /// Damaged tables are copied as they are.
 pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
@@ -132,7 +132,7 @@ struct JournalChanges {
 }
 
 impl JournalChanges {
-    /// Reads the journal of the database in `from`. Returns false if batches that were synced could not be read.
+    /// Reads the journal of the database in `from`. It returns false if batches that were synced could not be read.
     fn read(&mut self, from: &Path, numbers: &BTreeMap<u64, Keyspace>) -> Result<bool, EngineError> {
         let directory = Directory::new(from);
         let names = directory.list()?;

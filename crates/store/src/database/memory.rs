@@ -146,7 +146,7 @@ fn is_empty(range: &KeyRange) -> bool {
 }
 
 impl Versions {
-    /// Replaces the latest value. Returns the number of bytes that this frees.
+    /// Replaces the latest value. It returns the number of bytes that this frees.
     fn replace(&mut self, version: Version, last_snapshot: Option<u64>) -> usize {
         let old = std::mem::replace(&mut self.latest, version);
         match last_snapshot {

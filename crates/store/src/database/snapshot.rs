@@ -152,7 +152,6 @@ struct Cursor {
     generation: Arc<Generation>,
     keyspace: Keyspace,
     sequence: u64,
-    /// The remaining range.
     range: KeyRange,
     chunk: VecDeque<RecentWrite>,
     chunk_max: usize,

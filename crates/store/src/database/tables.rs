@@ -52,7 +52,8 @@ impl Default for Caches {
 }
 
 impl Caches {
-    /// Opens a tree. Returns an error if a part of it is missing, so that it is not treated as an empty tree.
+    /// Opens a tree. The function returns an error if a part of it is missing, so that it is not treated as an empty
+    /// tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
         check_version(path)?;
         // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that

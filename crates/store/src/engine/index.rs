@@ -156,7 +156,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns a page of the results of `scan`.
     pub fn scan(&self, scan: &Scan) -> Result<EntryPage, StorageError> {
         self.check_not_fenced()?;
         let snapshot = self.db.snapshot();

@@ -98,7 +98,7 @@ impl RecentRecords {
 }
 
 /// Copies a record and its values. The values of a record that was just written are slices of a network buffer, and
-/// would keep the whole buffer in memory. Returns `None` if the copy would take long.
+/// would keep the whole buffer in memory. The function returns `None` if the copy would take long.
 ///
 /// A single value is not copied. It becomes a slice of `encoded`, which is hardly larger, and which the database keeps in
 /// memory too.
@@ -144,7 +144,7 @@ mod tests {
         Record { siblings: Siblings::from_versions(vec![version]), ..Record::default() }
     }
 
-    /// Notes a commit that replaces a record with `now`. Returns the encoded form of `now`.
+    /// Notes a commit that replaces a record with `now`. It returns the encoded form of `now`.
     fn note_replaced(recent: &RecentRecords, key: &Key, now: Option<&Record>) -> Option<Bytes> {
         let encoded = now.map(|now| Bytes::from(encode_with_checksum(b"k", now).expect("small")));
         let before = Some(record(0, &Bytes::new()));

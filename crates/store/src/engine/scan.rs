@@ -32,7 +32,7 @@ pub struct PartitionStats {
 }
 
 impl Engine {
-    /// Returns the keys in some leaves of `partition`, each with the digest of its versions. Returns an error if the
+    /// Returns the keys in some leaves of `partition`, each with the digest of its versions. It returns an error if the
     /// keys do not fit into one message.
     pub fn leaf_keys(
         &self,
@@ -57,8 +57,8 @@ impl Engine {
         Ok(keys)
     }
 
-    /// Returns keys that have a hint for `home`, with their versions, in key order, starting after `after`. Ends when
-    /// there are `limit` keys, or when their values have [`HINT_PAGE_BYTES_MAX`] bytes.
+    /// Returns keys that have a hint for `home`, with their versions, in key order, starting after `after`. It ends
+    /// when there are `limit` keys, or when their values have [`HINT_PAGE_BYTES_MAX`] bytes.
     pub fn scan_hints(
         &self,
         home: NodeId,
@@ -211,7 +211,7 @@ impl PageBuilder {
         Self { page: Page { records: Vec::new(), next: None }, limit: (limit as usize).max(1), bytes: 0 }
     }
 
-    /// Adds a record. If the page is full, returns false and records that there is another page.
+    /// Adds a record. If the page is full, the function returns false and records that there is another page.
     fn try_add(&mut self, key: Key, siblings: Siblings) -> bool {
         let Page { records, next } = &mut self.page;
         if records.len() >= self.limit || self.bytes >= PAGE_BYTES_MAX {

@@ -80,7 +80,7 @@ pub(super) fn identity() -> Identity {
 }
 
 /// Creates a directory with [`KEYS`] records, and flips one bit at each of `places` in the largest table of `keyspace`.
-/// The places are percentages of the table's length. Returns the directory and its store id.
+/// The places are percentages of the table's length. The function returns the directory and its store id.
 fn create_damaged_directory(
     record: impl Fn(u64) -> Record,
     keyspace: &str,
@@ -267,7 +267,6 @@ fn reading_a_damaged_block_fences_the_store() {
     assert!(found.is_some() && engine.is_damaged() && engine.is_fenced());
 }
 
-/// Returns the names of the entries of `dir`.
 fn file_names(dir: &TempDir) -> Vec<String> {
     let entries = fs::read_dir(dir.path()).expect("a directory");
     entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect()

@@ -23,7 +23,7 @@ pub struct TreeBuilder {
 }
 
 impl TreeBuilder {
-    /// Reads up to `records_max` records. Returns true if there may be more to do. After an error, the next step
+    /// Reads up to `records_max` records. It returns true if there may be more to do. After an error, the next step
     /// continues with another partition, and returns to the unreadable one later.
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
         let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
@@ -38,7 +38,7 @@ impl TreeBuilder {
         Ok(true)
     }
 
-    /// Reads one record, or begins a tree. Returns false if all trees are complete.
+    /// Reads one record, or begins a tree. It returns false if all trees are complete.
     fn advance(&mut self, engine: &Engine, trees: &Trees) -> Result<bool, StorageError> {
         let Some((partition, mut remaining)) = self.current.take() else {
             let Some(partition) = trees.next_missing(Partition(self.next)) else { return Ok(false) };

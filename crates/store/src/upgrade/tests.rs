@@ -23,7 +23,7 @@ fn content(database: &Database) -> Content {
     KEYSPACES.into_iter().map(|keyspace| (keyspace.name(), entries(keyspace))).collect()
 }
 
-/// Creates a fjall database with tables and a journal. Returns its content.
+/// Creates a fjall database with tables and a journal. The function returns its content.
 fn create_fjall_database(path: &Path) -> Content {
     let db = fjall::Database::builder(path).open().expect("a new database");
     let keyspaces: BTreeMap<&str, fjall::Keyspace> = KEYSPACES
@@ -59,7 +59,7 @@ fn create_fjall_database(path: &Path) -> Content {
     content
 }
 
-/// Converts a database and opens the result. Returns whether all synced batches could be read, and the content.
+/// Converts a database and opens the result. It returns whether all synced batches could be read, and the content.
 fn convert_and_open(from: &Path) -> (bool, Content) {
     let to = TempDir::new().expect("a directory");
     let is_whole = format_1::convert(from, to.path()).expect("converted");

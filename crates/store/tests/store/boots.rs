@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::support::{TestStore, identity, key, open, put, start};
 
-/// Opens the store, and drops it like a crash. Returns the store id, the boot number, and `continuous_since`.
+/// Opens the store, and drops it like a crash. It returns the store id, the boot number, and `continuous_since`.
 fn boot(dir: &Path) -> (u64, u64, u64) {
     let opened = open(dir);
     (opened.store.0, opened.number, opened.continuous_since)

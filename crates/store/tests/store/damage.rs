@@ -29,7 +29,8 @@ pub fn temporary_directory() -> TempDir {
     TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
 }
 
-/// Fills a directory so that tables and journal both hold records. Returns it with its store id and the records.
+/// Fills a directory so that tables and journal both hold records. The function returns it with its store id and the
+/// records.
 fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
     let dir = temporary_directory();
     let mut held = BTreeMap::new();

@@ -77,7 +77,6 @@ fn read_page(store: &TestStore, scan: Scan) -> EntryPage {
     }
 }
 
-/// Returns the entries of all pages.
 fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], limit: u32) -> Vec<Entry> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {

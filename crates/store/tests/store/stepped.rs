@@ -35,7 +35,7 @@ impl SteppedStore {
         self.handle.submit(StorageRequest { ticket: Ticket(ticket), op });
     }
 
-    /// Runs one step of each worker. Returns true if any of them did something.
+    /// Runs one step of each worker. It returns true if any of them did something.
     fn step(&self) -> bool {
         self.workers.iter().map(Worker::step).filter(|step| *step == Step::Done).count() > 0
     }

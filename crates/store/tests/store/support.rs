@@ -174,7 +174,7 @@ impl TestStore {
         }
     }
 
-    /// Reads all pages, with at most `limit` records each. Returns their keys, and the number of pages.
+    /// Reads all pages, with at most `limit` records each. It returns their keys, and the number of pages.
     pub fn read_pages(&self, limit: u32, scan: impl Fn(Option<Key>, u32) -> StorageOp) -> (Vec<Key>, usize) {
         let (mut keys, mut pages, mut after) = (Vec::new(), 0, None);
         loop {

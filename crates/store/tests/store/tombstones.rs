@@ -9,7 +9,6 @@ use crate::support::{TestStore, delete, key, open, put, start};
 
 const HOME: NodeId = NodeId(9);
 
-/// Writes `key` and deletes it again.
 fn write_and_delete(store: &TestStore, key: &Key, request: u64, hint_home: Option<NodeId>) {
     let seen = store.apply(key, put(request, "milk")).unwrap().unwrap().siblings;
     store.apply(key, delete(request + 1, &seen, hint_home)).unwrap().unwrap();

@@ -14,7 +14,7 @@ use crate::support::{PARTITIONS, TestStore, key, put, put_with_hint, start};
 const HOME: NodeId = NodeId(9);
 
 impl TestStore {
-    /// Returns the root of a tree. Repeats the request until the tree is complete.
+    /// Returns the root of a tree. It repeats the request until the tree is complete.
     fn root(&self, partition: Partition) -> TreeHash {
         loop {
             match self.execute(StorageOp::TreeHashes { partition, nodes: vec![TreeNode::ROOT] }) {

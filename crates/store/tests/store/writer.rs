@@ -126,7 +126,6 @@ impl Promises {
     }
 }
 
-/// Returns true for the tickets of deletes.
 fn is_delete(ticket: u64) -> bool {
     ticket.is_multiple_of(3)
 }

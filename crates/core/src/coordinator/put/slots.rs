@@ -119,9 +119,9 @@ impl Slots {
         }
     }
 
-    /// Counts the copy on `node` as a vote. Returns the node whose vote it replaces, if any, and the sets of homes in
-    /// which it counts. Returns `None` if the copy does not count. Each slot has only one vote. A fallback hands its
-    /// copy over to the home and then deletes it, so the two count as one copy.
+    /// Counts the copy on `node` as a vote. The function returns the node whose vote it replaces, if any, and the sets
+    /// of homes in which it counts. It returns `None` if the copy does not count. Each slot has only one vote. A
+    /// fallback hands its copy over to the home and then deletes it, so the two count as one copy.
     pub fn assign_vote(&mut self, node: NodeId) -> Option<(Option<NodeId>, HomeSet)> {
         let slot = self.slot_of(node)?;
         let counts = slot.voter.is_none() || (slot.home == node && slot.voter != Some(node));
@@ -129,8 +129,8 @@ impl Slots {
     }
 
     /// Counts the copy on the coordinator `me` as the vote of a slot without one, if `me` has durably stored a hint for
-    /// the home of that slot. Returns the sets of homes in which the vote counts. Returns `None` if there is no such slot,
-    /// or if `me` is a home or has a vote already.
+    /// the home of that slot. It returns the sets of homes in which the vote counts. It returns `None` if there is no
+    /// such slot, or if `me` is a home or has a vote already.
     pub fn assign_coordinator_vote(&mut self, me: NodeId) -> Option<HomeSet> {
         if self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me)) {
             return None;
@@ -227,8 +227,8 @@ impl Slots {
         self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
     }
 
-    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, assigns the slot to
-    /// `me` and returns `None`.
+    /// Assigns the slot of `home` to the next fallback, and returns that fallback. If none is left, the function
+    /// assigns the slot to `me` and returns `None`.
     pub fn next_fallback(
         &mut self,
         me: NodeId,

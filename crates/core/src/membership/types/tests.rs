@@ -13,7 +13,6 @@ use crate::membership::{
 use crate::ring::Ring;
 use crate::version::Policy;
 
-/// An operation of an operator.
 #[derive(Clone, Debug)]
 enum Step {
     Create(Props),

@@ -24,7 +24,7 @@ fn foreign_records(node: &TestNode, count: usize) -> (Partition, Vec<StoredRecor
     (partition, keys.zip(1..).map(|(key, number)| (key, state(number, data(10)))).collect())
 }
 
-/// Begins the pass for a partition. Returns the key after which the scan starts, and the maximum number of records.
+/// Begins the pass for a partition. It returns the key after which the scan starts, and the maximum number of records.
 fn begin_pass(node: &mut TestNode, handoff: &mut Handoff, partition: Partition) -> (Option<Key>, u32) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));
@@ -41,7 +41,7 @@ fn take_scan(node: &mut TestNode, partition: Partition) -> Option<(Option<Key>, 
     }
 }
 
-/// Lets the disk return a page. Returns the requests that n1 then sends.
+/// Lets the disk return a page. It returns the requests that n1 then sends.
 fn receive_page(
     node: &mut TestNode,
     handoff: &mut Handoff,

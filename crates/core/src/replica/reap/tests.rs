@@ -55,7 +55,7 @@ fn take_question(node: &mut TestNode) -> Option<Question> {
     Some(Question { op, keys, fence })
 }
 
-/// Lets `nodes` agree on these keys, with exactly the fence of the question. Returns the result of the last reply.
+/// Lets `nodes` agree on these keys, with exactly the fence of the question. It returns the result of the last reply.
 fn agree(
     node: &mut TestNode,
     reaper: &mut Reaper,

@@ -19,8 +19,8 @@ impl Record {
         self.siblings.by_request(request).map(|version| version.dot).or(made.filter(is_known))
     }
 
-    /// Issues a dot for `write`, and adds the write to the record. Returns the dot. The dot belongs to the actor `mint`
-    /// if the record has no actor that may continue, for example because that actor is from a boot before
+    /// Issues a dot for `write`, and adds the write to the record. It returns the dot. The dot belongs to the actor
+    /// `mint` if the record has no actor that may continue, for example because that actor is from a boot before
     /// `continuous_since`.
     pub(super) fn coordinate(
         &mut self,

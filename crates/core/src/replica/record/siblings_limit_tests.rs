@@ -48,7 +48,7 @@ impl Store {
         (coordinate, within)
     }
 
-    /// Writes a value with this context, and checks the result against the limit. Returns whether the write was
+    /// Writes a value with this context, and checks the result against the limit. It returns whether the write was
     /// accepted.
     fn put(&mut self, context: Context, bytes: u8) -> bool {
         let before = self.record.siblings.value_bytes();

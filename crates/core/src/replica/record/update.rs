@@ -108,7 +108,7 @@ impl Update {
         }
     }
 
-    /// Applies this update to the `stored` record. Returns the new record (`None`: the store must delete the record)
+    /// Applies this update to the `stored` record. It returns the new record (`None`: the store must delete the record)
     /// and the change to report to the core. This function is pure. If it refuses the update, the store keeps the
     /// record as it is.
     pub fn apply(&self, stored: Option<&Record>) -> Result<(Option<Record>, Change), UpdateError> {

@@ -204,7 +204,6 @@ impl<M: Message> EncodableMessage for M {
     }
 }
 
-/// A kind of client.
 struct TestClient {
     /// The user's name and password.
     user: Option<&'static str>,

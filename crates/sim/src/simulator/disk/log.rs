@@ -147,7 +147,7 @@ impl Log {
         }
     }
 
-    /// Writes all updates since the last batch. Returns false if a sync runs, nothing is new, or the disk is full.
+    /// Writes all updates since the last batch. It returns false if a sync runs, nothing is new, or the disk is full.
     pub fn write(&mut self) -> Result<bool, FileError> {
         self.begin()?;
         let is_syncing = self.written != self.synced;
@@ -256,7 +256,7 @@ impl Log {
     }
 
     /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the page cache.
-    /// Returns the recent updates and the contents of the journal.
+    /// The function returns the recent updates and the contents of the journal.
     /// The disk must undo the updates that are missing in the journal, and [keep](Self::keep) the others.
     pub fn open(
         &mut self,

@@ -24,7 +24,7 @@ const KINDS: [FaultKind; 8] = [
 ];
 
 impl Nemesis {
-    /// Decides whether a follow-up fault strikes the same node. Draws nothing if the scenario has no such faults.
+    /// Decides whether a follow-up fault strikes the same node. It draws nothing if the scenario has no such faults.
     pub(super) fn plan_follow_up(&mut self, fault: &Fault) {
         let is_operator_action = matches!(
             fault,
@@ -50,7 +50,7 @@ impl Nemesis {
         Some(downtime_ns + 1 + self.stream.below(300_000_000))
     }
 
-    /// Draws the follow-up fault. Returns `None` if the node is not up, or if the budget does not allow the fault.
+    /// Draws the follow-up fault. It returns `None` if the node is not up, or if the budget does not allow the fault.
     pub(super) fn draw_follow_up(&mut self, follow_up: FollowUp, up: &[u32], down: usize) -> Option<Fault> {
         let (at, lasts) = (Span::default(), self.draw_duration());
         let kind = KINDS[self.stream.index(KINDS.len())];

@@ -53,7 +53,7 @@ impl RestOracle {
     }
 }
 
-/// Describes the work in `output`. Returns `None` if the node only reads data or reports its status.
+/// Describes the work in `output`. The function returns `None` if the node only reads data or reports its status.
 fn describe_work(output: &Output) -> Option<String> {
     match output {
         Output::Storage(request) => match &request.op {

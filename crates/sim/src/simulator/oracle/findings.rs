@@ -24,7 +24,7 @@ impl Findings {
         self.0.remove(&promise);
     }
 
-    /// Records a violation, which `what` describes. Does nothing if the promise does not apply to this run.
+    /// Records a violation, which `what` describes. It does nothing if the promise does not apply to this run.
     pub fn add(&mut self, promise: Promise, what: impl FnOnce() -> String) {
         let Some(broken) = self.0.get_mut(&promise) else { return };
         broken.count += 1;

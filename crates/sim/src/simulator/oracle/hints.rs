@@ -139,7 +139,8 @@ impl HintOracle {
 }
 
 /// Returns the time since which `holder` has been able to deliver hints to `home`: both nodes run and take part in the
-/// cluster, their disks work, and both links are free of faults. Returns `None` if it cannot deliver them now.
+/// cluster, their disks work, and both links are free of faults. The function returns `None` if it cannot deliver them
+/// now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: usize, home: usize) -> Option<u64> {
     let well_since = |node: usize| snapshot.processes.get(node)?.well_since(snapshot.at_ns);
     let link = |from: usize, to: usize| snapshot.network.clear_since(from as u32, to as u32);

@@ -143,7 +143,7 @@ impl OverlapOracle {
         self.puts.retain(|(at, _), _| *at != node);
     }
 
-    /// `node` changes to another ring version. Compares all ring versions that are in use with each other.
+    /// `node` changes to another ring version. It compares all ring versions that are in use with each other.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(ring) = snapshot.ring(node) else { return };
         self.add_ring(ring);

@@ -29,7 +29,6 @@ const IMBALANCE_MAX: usize = 2;
 /// Remembers the ring versions that have been checked.
 #[derive(Debug, Default)]
 pub struct PlacementOracle {
-    /// The imbalance of the first ring.
     first_imbalance: usize,
     checked: BTreeSet<RingVersion>,
 }

@@ -140,7 +140,8 @@ impl QuorumOracle {
         }
     }
 
-    /// `node` responds to a client's put. Returns the put if it was acknowledged by a response that is new.
+    /// `node` responds to a client's put. The function returns the put if it was acknowledged by a response that is
+    /// new.
     pub fn on_put_response(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -154,7 +155,7 @@ impl QuorumOracle {
         self.check_put(snapshot, known, node, put, answer?, findings)
     }
 
-    /// `node` replies to a put that `to` had forwarded as operation `op`. Returns the same as `on_put_response`.
+    /// `node` replies to a put that `to` had forwarded as operation `op`. It returns the same as `on_put_response`.
     pub fn on_forward_reply(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

@@ -109,7 +109,7 @@ impl Corpus {
         }
     }
 
-    /// Writes the scenarios that this campaign has found into `dir`. Returns the number of files.
+    /// Writes the scenarios that this campaign has found into `dir`. It returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         let new: Vec<&KeptScenario> = self.kept.iter().filter(|kept| kept.is_new).collect();
         for kept in &new {

@@ -13,7 +13,7 @@ use crate::simulator::search::fuzz::{OnFailure, fuzz};
 use crate::simulator::search::shrink::Symptom;
 use crate::{run, swarm};
 
-/// The result of the scenario of a planted bug.
+/// A comparison of the oracles that must detect a planted bug with those that did.
 #[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlantedBugResult {
@@ -49,7 +49,7 @@ pub type Shown = PlantedBugResult;
 #[deprecated(note = "renamed to `SearchResult`")]
 pub type Found = SearchResult;
 
-/// Runs the scenario of a planted bug without the bug and with it. Returns `None` if the scenario names no
+/// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
 /// planted bug.
 pub fn show(scenario: &Scenario) -> Option<PlantedBugResult> {
     let museum = scenario.museum.as_ref()?;

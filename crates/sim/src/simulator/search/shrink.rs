@@ -39,7 +39,7 @@ pub struct ShrinkResult {
 pub type Shrunk = ShrinkResult;
 
 /// Shrinks `scenario`, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
-/// Returns the smallest scenario found so far, or `None` if the run does not fail.
+/// It returns the smallest scenario found so far, or `None` if the run does not fail.
 pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
     let (report, mut explicit) = run_and_spell_out(scenario, seed);
     // A smaller run does not have to meet these expectations.
@@ -130,7 +130,8 @@ impl Search<'_> {
         of(Size::of(&self.best)) > of(Size::SMALL)
     }
 
-    /// Runs `candidate` with one seed. Returns whether it fails in the same way, and so became the best scenario.
+    /// Runs `candidate` with one seed. The function returns whether it fails in the same way, and so became the best
+    /// scenario.
     fn try_one_seed(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 1, None)
     }
@@ -155,8 +156,8 @@ impl Search<'_> {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }
 
-    /// Tries `candidate` with at least `seeds_min` seeds. If there is an `effort`, tries more seeds within its limits.
-    /// If a run fails in the same way, `candidate` becomes the best scenario, and this returns true.
+    /// Tries `candidate` with at least `seeds_min` seeds. If there is an `effort`, the function tries more seeds within
+    /// its limits. If a run fails in the same way, `candidate` becomes the best scenario, and this returns true.
     fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
         let is_allowed = !self.is_within_budget || Budget::new(&candidate.cluster).covers(candidate);
         if *candidate == self.best || candidate.check().is_err() || !is_allowed {
@@ -191,7 +192,7 @@ impl Search<'_> {
         self.symptom.is_in(&run(&Scenario { settle: self.settle, ..candidate.clone() }, seed))
     }
 
-    /// Checks whether the run is green without its planted bug. Returns true if it has none.
+    /// Checks whether the run is green without its planted bug. The function returns true if it has none.
     fn is_caused_by_flaw(&mut self, candidate: &Scenario, seed: u64) -> bool {
         if candidate.flaw.is_none() {
             return true;

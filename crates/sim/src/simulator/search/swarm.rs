@@ -128,8 +128,8 @@ pub fn data_types(seed: u64) -> Scenario {
     scenario
 }
 
-/// In one seed of five, makes it likely that deleted records return: clients delete much, nodes reap tombstones early,
-/// disks lose records, and links deliver repairs when no tombstone is left that would show their age.
+/// In one seed of five, the function makes it likely that deleted records return: clients delete much, nodes reap
+/// tombstones early, disks lose records, and links deliver repairs when no tombstone is left that would show their age.
 fn favour_resurrections(stream: &mut Stream, scenario: &mut Scenario) {
     let soon = Span::from_ms(stream.between(20, 300));
     if stream.below(5) != 0 {

@@ -25,10 +25,10 @@ pub struct OutgoingRequest {
     pub crash_after: Option<Span>,
 }
 
-/// The next step of a client.
+/// The instruction that a client gives the simulator: send a request, wait, or stop.
 #[derive(Debug)]
 pub enum NextStep {
-    /// Send a request.
+    /// Send this request to a node.
     Ask(OutgoingRequest),
     /// Begin a visit in this many nanoseconds.
     Think(u64),

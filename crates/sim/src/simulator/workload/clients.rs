@@ -252,7 +252,8 @@ impl Clients {
         RequestId((client as u128) << 64 | u128::from(self.clients[client].requests + 1))
     }
 
-    /// `client` crashes, and forgets everything except its request. Returns the nanoseconds until it restarts.
+    /// `client` crashes, and forgets everything except its request. The function returns the nanoseconds until it
+    /// restarts.
     pub fn on_crash(&mut self, client: usize) -> u64 {
         let state = &mut self.clients[client];
         state.memory.clear();

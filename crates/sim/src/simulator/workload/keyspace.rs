@@ -84,7 +84,8 @@ impl Keyspace {
         }
     }
 
-    /// Returns the next key to insert. If all keys exist, returns the oldest one, which is then written again.
+    /// Returns the next key to insert. If all keys exist, the function returns the oldest one, which is then written
+    /// again.
     pub fn insert(&mut self) -> usize {
         self.newest = (self.newest + 1) % self.keys.len();
         self.existing = self.existing.max(self.newest + 1);

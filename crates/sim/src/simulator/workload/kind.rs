@@ -51,7 +51,7 @@ impl KindSpec {
         }
     }
 
-    /// Applies the write `id` to the items that were read, except for carts. Returns a description for the report.
+    /// Applies the write `id` to the items that were read, except for carts. It returns a description for the report.
     pub(super) fn change(&self, items: &mut Items, id: WriteId) -> String {
         let WriteId(number) = id;
         let mut rest = "";

@@ -5,7 +5,6 @@
 
 use crate::simulator::streams::Stream;
 
-/// The weight of the first rank.
 const FIRST_WEIGHT: f64 = (1_u64 << 32) as f64;
 
 /// The weights of all ranks, which are proportional to 1 / rank^theta.

@@ -126,7 +126,7 @@ impl Truth {
         &self.changes
     }
 
-    /// Records a new write to `key`, whose client had seen `seen`. Returns the id of the write.
+    /// Records a new write to `key`, whose client had seen `seen`. It returns the id of the write.
     pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
         let id = WriteId(self.writes.len() as u64 + 1);
         let of_key = self.writes_by_key.entry(key).or_default();

@@ -63,7 +63,7 @@ impl Clients {
         PendingWrite { id, value: encode(id, &items), seen, what }
     }
 
-    /// Adds the item `new` to the cart, or removes an item. Returns a description for the report.
+    /// Adds the item `new` to the cart, or removes an item. It returns a description for the report.
     fn change_cart(&mut self, client: usize, remove: Probability, items: &mut Items, new: u64) -> String {
         let drawn = self.clients[client].stream.happens(remove.chance());
         let removes = self.choose_action(client, if drawn { VisitAction::Remove } else { VisitAction::Add })

@@ -88,14 +88,14 @@ pub(crate) fn siblings(siblings: &Siblings, truth: &Truth) -> String {
     format!("[{}]", join(siblings.versions().iter().map(|made| version(made, truth)), " "))
 }
 
-/// Describes a version by its write, such as `w3` or `delete w3`. If the write is not known, uses the dot.
+/// Describes a version by its write, such as `w3` or `delete w3`. If the write is not known, the function uses the dot.
 pub(crate) fn version(version: &Version, truth: &Truth) -> String {
     let write = truth.of_version(version).map_or_else(|| version.dot.to_string(), |write| write.to_string());
     if version.value == Value::Tombstone { format!("delete {write}") } else { write }
 }
 
 /// Describes a value. The values of a workload contain the id of the write, followed by numbers, and this returns the
-/// numbers. For a value of a real client, returns the text if the value is a short text.
+/// numbers. For a value of a real client, the function returns the text if the value is a short text.
 pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     let bytes = match value {
         Value::Data(bytes) => bytes,

@@ -42,7 +42,7 @@ impl Format {
 }
 
 impl Recording {
-    /// Writes the recording in `format`.
+    /// Exports the events of the run, so that other tools can show them.
     pub fn write(&self, format: Format, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::JsonLines => jsonl::write(self, out),

@@ -337,7 +337,7 @@ impl TraceMerger {
     }
 
     /// Returns the smallest corrections of the clocks with which no message is received before it was sent. If there is
-    /// no solution, returns only zeros, and true.
+    /// no solution, the function returns only zeros, and true.
     fn offsets(&self, pairs: &[(usize, usize)]) -> (Vec<u64>, bool) {
         // Find the shortest time that a message took between each two nodes, by their clocks. It can be negative.
         let mut shortest: BTreeMap<(u32, u32), i128> = BTreeMap::new();

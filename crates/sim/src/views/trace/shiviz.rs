@@ -77,7 +77,7 @@ mod tests {
     use crate::{run_recorded, swarm};
     use regex::Regex;
 
-    /// Parses a file as ShiViz does. Returns the host, the clock and the text of each event.
+    /// Parses a file as ShiViz does. It returns the host, the clock and the text of each event.
     fn parse_events(text: &str) -> Vec<(String, BTreeMap<String, u64>, String)> {
         let parser = Regex::new(SHIVIZ_PARSER).unwrap();
         let found: Vec<_> = parser

@@ -22,7 +22,6 @@ impl Node {
     }
 }
 
-/// The root directory.
 const ROOT: Node = Node { number: 0, is_folder: true };
 
 /// A change to a file or a directory.

@@ -63,8 +63,8 @@ impl Recording {
     }
 
     /// Runs the program once more on the same directory. The end of the first run was like `kill -9`: the next run
-    /// finds all its changes, but a power cut can still undo those that were not synced. Returns false if some changes
-    /// were not recorded, because the end has interrupted a system call.
+    /// finds all its changes, but a power cut can still undo those that were not synced. The function returns false if
+    /// some changes were not recorded, because the end has interrupted a system call.
     pub fn run_again(&mut self, dir: &Path, last: u64, faults: Option<&str>) -> bool {
         let is_complete = self.now.files() == Disk::read(dir).files();
         if is_complete {
@@ -243,7 +243,6 @@ impl Reader {
         path.strip_prefix(&self.dir).ok().map(Path::to_owned)
     }
 
-    /// Returns the parent directory of `path`, and the name in it.
     fn parent_and_name(&self, path: &str) -> Option<(Node, String)> {
         let path = self.relative_path(Path::new(&text(path)))?;
         let folder = self.now.find(path.parent()?)?;
@@ -295,7 +294,7 @@ impl Reader {
     }
 }
 
-/// Parses an open file in the form `5</its/path>`. Returns its number and its path.
+/// Parses an open file in the form `5</its/path>`. The function returns its number and its path.
 fn parse_open_file(argument: &str) -> Option<(String, PathBuf)> {
     let (descriptor, path) = argument.strip_suffix('>')?.split_once('<')?;
     Some((descriptor.to_owned(), PathBuf::from(text(path))))

@@ -62,8 +62,8 @@ fn copy(name: &[u8]) -> Bytes {
     Bytes::copy_from_slice(name)
 }
 
-/// Decodes the properties of all buckets, in a cluster with N = `n`. Refuses properties that no request could meet, because no
-/// node would have accepted them.
+/// Decodes the properties of all buckets, in a cluster with N = `n`. It refuses properties that no request could meet,
+/// because no node would have accepted them.
 pub(super) fn decode_all(
     written: BoundedList<WrittenProps, BUCKETS_MAX>,
     n: u8,

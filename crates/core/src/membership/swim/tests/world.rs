@@ -141,7 +141,7 @@ impl World {
         self.now = end;
     }
 
-    /// Runs until `is` returns `true`, and returns the time. Panics if this takes longer than `bound`.
+    /// Runs until `is` returns `true`, and returns the time. It panics if this takes longer than `bound`.
     pub fn run_until(&mut self, what: &str, bound: Duration, is: impl Fn(&Self) -> bool) -> Instant {
         let end = self.now + bound;
         while !is(self) {

@@ -11,7 +11,7 @@ const FAULTS_MAX: usize = 40;
 const TRIES: usize = 20;
 
 /// Returns `base` with changed faults, some of which may come from `donor`. If `base` is within the fault budget, the
-/// result is too. If no attempt succeeds, returns `base` itself, which then only runs with another seed.
+/// result is too. If no attempt succeeds, the function returns `base` itself, which then only runs with another seed.
 pub fn mutate(base: &Scenario, donor: &Scenario, stream: &mut Stream) -> Scenario {
     let is_covered = |scenario: &Scenario| Budget::new(&scenario.cluster).covers(scenario);
     let is_budget_required = is_covered(base);

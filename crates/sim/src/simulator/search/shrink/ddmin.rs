@@ -3,7 +3,8 @@
 /// It tries to remove halves first, and then smaller parts, down to `part_min` items. Each pass begins at the end,
 /// where items are most likely to be unnecessary. `remove` returns whether it removed a range of the list.
 ///
-/// Returns whether anything was removed. This is Zeller's ddmin algorithm without the step that tests single parts.
+/// The function returns whether anything was removed. This is Zeller's ddmin algorithm without the step that tests
+/// single parts.
 pub fn remove_parts(
     len: usize,
     part_min: usize,

@@ -235,8 +235,8 @@ fn merge_faults(search: &mut Search<'_>) {
     }
 }
 
-/// Removes the fault with the index `removed`, and extends the fault `kept` to the time of both. Returns `None` if they
-/// affect different nodes.
+/// Removes the fault with the index `removed`, and extends the fault `kept` to the time of both. It returns `None` if
+/// they affect different nodes.
 fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
     let mut candidate = scenario.clone();
     let end_ns = |fault: &Fault| {
@@ -288,7 +288,8 @@ fn try_each(search: &mut Search<'_>, changes: &[&dyn Fn(&mut Scenario)]) {
     }
 }
 
-/// Lowers N, and the quorums with it. If the cluster is too large, also tries to keep no nodes but the homes.
+/// Lowers N, and the quorums with it. If the cluster is too large, the function also tries to keep no nodes but the
+/// homes.
 fn reduce_homes(search: &mut Search<'_>) {
     for n in 1..search.best.cluster.n {
         let candidate = with_homes(&search.best, n);

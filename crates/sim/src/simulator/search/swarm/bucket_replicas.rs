@@ -4,7 +4,8 @@ use super::pick;
 use crate::scenario::{Fault, Scenario, Span};
 use crate::simulator::streams::Stream;
 
-/// In one seed of four, gives each bucket 1 to N homes at the start, and makes membership changes more likely.
+/// In one seed of four, the function gives each bucket 1 to N homes at the start, and makes membership changes more
+/// likely.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     let buckets = pick(stream, &[1_u32, 1, 2, 3]);
     let moves = stream.between(1, 3) as u32;

@@ -82,7 +82,7 @@ struct Texts {
 }
 
 impl Texts {
-    /// Returns the index of `text` in the table. Adds the text if it is new.
+    /// Returns the index of `text` in the table. The function adds the text if it is new.
     fn index_of(&mut self, text: &str) -> u32 {
         if let Some(index) = self.indices.get(text) {
             return *index;
