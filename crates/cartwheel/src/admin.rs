@@ -1,4 +1,4 @@
-//! `cartwheel admin`: offers the commands of `riak admin`, for scripts and for users who know them.
+//! `cartwheel admin` offers the commands of `riak admin`, for scripts and for users who know them.
 //!
 //! Arguments, output and exit status are the same as in Riak: results are printed to standard output, and the exit status is 0 after
 //! success and 1 after a failure. Riak runs these commands on the machine of the node. Here they are sent to a node over HTTP, as with

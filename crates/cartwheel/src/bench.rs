@@ -1,4 +1,4 @@
-//! `cartwheel bench`: measures the performance of a cluster, or compares two clusters.
+//! `cartwheel bench` measures the performance of a cluster, or compares two clusters.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `cartwheel cert`: creates a certificate authority for tests and small clusters, and certificates that are signed by this authority.
+//! `cartwheel cert` creates a certificate authority for tests and small clusters, and certificates that are signed by this authority.
 //!
 //! The certificate of a node contains the node's name, which peers check, and the hosts that clients use for the node. The certificate of a
 //! client contains the user's name but no DNS name, so a client cannot pretend to be a node.

@@ -1,4 +1,4 @@
-//! `cartwheel cluster`: shows the state of a cluster, and changes its members.
+//! `cartwheel cluster` shows the state of a cluster, and changes its members.
 
 pub mod access;
 pub mod client;

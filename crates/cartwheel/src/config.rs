@@ -1,4 +1,4 @@
-//! `cartwheel config`: checks and prints configuration files of nodes.
+//! `cartwheel config` checks and prints configuration files of nodes.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel dev`: runs a cluster on this machine. Each node is a separate process, so that each of them can be killed.
+//! `cartwheel dev` runs a cluster on this machine. Each node is a separate process, so that each of them can be killed.
 
 mod child;
 mod layout;

@@ -1,4 +1,4 @@
-//! `cartwheel replay --flight`: executes recordings of real nodes again.
+//! `cartwheel replay --flight` executes recordings of real nodes again.
 
 mod key_state;
 mod page;

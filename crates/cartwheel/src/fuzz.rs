@@ -1,4 +1,4 @@
-//! `cartwheel fuzz`: runs many seeds, to find one that breaks a promise.
+//! `cartwheel fuzz` runs many seeds, to find one that breaks a promise.
 
 mod findings;
 mod junit;

@@ -1,4 +1,4 @@
-//! `cartwheel museum`: plants known bugs, and checks that the simulator finds them.
+//! `cartwheel museum` plants known bugs, and checks that the simulator finds them.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! `cartwheel real`: runs scenarios on real nodes.
+//! `cartwheel real` runs scenarios on real nodes.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

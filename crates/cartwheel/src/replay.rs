@@ -1,4 +1,4 @@
-//! `cartwheel replay`: runs a scenario or a recording up to a given time, and shows the state of the nodes.
+//! `cartwheel replay` runs a scenario or a recording up to a given time, and shows the state of the nodes.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

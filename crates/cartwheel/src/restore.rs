@@ -1,4 +1,4 @@
-//! `cartwheel restore`: restores the data of a node from a backup.
+//! `cartwheel restore` restores the data of a node from a backup.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel security`: hashes passwords for a file with users.
+//! `cartwheel security` hashes passwords for a file with users.
 
 use std::io::BufRead;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel serve`: runs one node.
+//! `cartwheel serve` runs one node.
 
 use std::path::PathBuf;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! `cartwheel shrink`: reduces a failing seed to the smallest scenario that fails in the same way.
+//! `cartwheel shrink` reduces a failing seed to the smallest scenario that fails in the same way.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel sim`: runs one simulated scenario, or lists the built-in ones.
+//! `cartwheel sim` runs one simulated scenario, or lists the built-in ones.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel sweep`: runs a scenario with many settings and seeds, and writes one table row for each run.
+//! `cartwheel sweep` runs a scenario with many settings and seeds, and writes one table row for each run.
 
 mod csv_file;
 mod file;

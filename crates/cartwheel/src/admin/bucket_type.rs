@@ -1,4 +1,4 @@
-//! `cartwheel admin bucket-type`: shows, creates and changes bucket types.
+//! `cartwheel admin bucket-type` shows, creates and changes bucket types.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! `cartwheel admin security`: manages users, groups, sources and permissions.
+//! `cartwheel admin security` manages users, groups, sources and permissions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel cluster transfers`: shows the data transfers between nodes. With `--watch`, it continues until all of them have
+//! `cartwheel cluster transfers` shows the data transfers between nodes. With `--watch`, it continues until all of them have
 //! finished.
 
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `cartwheel sweep merge`: merges the tables of shards.
+//! `cartwheel sweep merge` merges the tables of shards.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

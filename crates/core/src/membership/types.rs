@@ -82,7 +82,7 @@ pub enum TypeError {
     Name { bytes: usize, limit: usize },
     /// The cluster has the maximum number of types already.
     TooMany { limit: usize },
-    /// The properties are invalid.
+    /// The properties are invalid, or the cluster has no room to store them.
     Props(PropsError),
 }
 

@@ -62,7 +62,7 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Creates the source for the seed of a run.
+    /// Creates the source. Equal seeds give equal streams on every machine.
     pub const fn new(seed: u64) -> Self {
         Self { seed }
     }

@@ -49,7 +49,7 @@ pub fn scenario(seed: u64) -> Scenario {
         cluster,
     };
     let nemesis = scenario.nemesis.insert(nemesis(stream));
-    draw_throttling(stream, &mut scenario.cluster);
+    draw_background_throttling(stream, &mut scenario.cluster);
     nemesis.restart = pick(stream, &[0, 1, 3]);
     nemesis.restore_disk = pick(stream, &[0, 0, 1, 2]);
     // With many keys, some are used so rarely that nodes reap their tombstones during the run.
@@ -156,8 +156,7 @@ fn reap_soon(stream: &mut Stream, cluster: &mut ClusterSpec) {
     cluster.reap_after = if stream.below(2) == 0 { soon } else { cluster.reap_after };
 }
 
-/// Draws the settings that throttle background work.
-fn draw_throttling(stream: &mut Stream, cluster: &mut ClusterSpec) {
+fn draw_background_throttling(stream: &mut Stream, cluster: &mut ClusterSpec) {
     let target_ms = pick(stream, &[0, 5, 50, 50]);
     cluster.background_latency_target = TargetSpec((target_ms > 0).then(|| Span::from_ms(target_ms)));
     cluster.background_window = Span::from_ms(stream.between(1_000, 10_000));

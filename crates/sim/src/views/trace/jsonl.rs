@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::describe::request_name;
 use super::recording::{MessageOutcome, Recording, Step, StepKind};
 
-/// One line. Fields that do not apply are omitted.
+/// The JSON object for one step. Fields that do not apply are omitted.
 #[derive(Serialize)]
 struct Line<'a> {
     time_ns: u64,
