@@ -24,7 +24,7 @@ pub fn encode_input(input: &Input) -> Vec<u8> {
 /// Appends an input to `out`. If a peer has sent it, `message` can be the bytes from which it was decoded, so that it need
 /// not be encoded again.
 ///
-/// The frequent inputs with values are written here field by field, with the numbers of [`input::Input`], so that the values
+/// The frequent inputs with values are written here field by field, with the numbers of the schema, so that the values
 /// are not copied.
 pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
     match (input, message) {
@@ -36,7 +36,7 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
             out.put_field(3, |out| {
                 uint64::encode(1, &ticket.0, &mut out.bytes);
                 out.put_field(2, |out| put_siblings(out, siblings, Source::Store));
-            })
+            });
         }
         (Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }), _) => {
             out.put_field(3, |out| {
@@ -49,7 +49,7 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
                         .for_each(|dot| message::encode(2, &version::Dot::from(dot), &mut out.bytes));
                     change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
                 });
-            })
+            });
         }
         _ => put_converted(out, input.into()),
     }

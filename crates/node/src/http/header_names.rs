@@ -12,7 +12,7 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use cartwheel_riak::http::spell_header_name;
-use http::{Extensions, Request, Response};
+use http::{Extensions, HeaderName, Request, Response};
 use http_body_util::Empty;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -21,35 +21,41 @@ use hyper_util::rt::TokioIo;
 
 use super::HEADERS_MAX;
 
-/// All names except for those of index entries, which are in lower case, and of metadata fields. hyper itself adds some of
-/// them to responses.
+/// All names except for those of index entries, which are in lower case, and of metadata fields.
 const NAMES: [&str; 16] = [
-    "allow",
+    // hyper itself can add these four to a response.
     "connection",
-    "content-encoding",
     "content-length",
-    "content-type",
     "date",
+    "transfer-encoding",
+    "content-type",
     "etag",
     "last-modified",
     "link",
-    "location",
-    "transfer-encoding",
     "vary",
+    "x-riak-vclock",
+    "allow",
+    "content-encoding",
+    "location",
     "www-authenticate",
     "x-cartwheel-error",
     "x-riak-deleted",
-    "x-riak-vclock",
 ];
 
-static SPELLINGS: LazyLock<Extensions> = LazyLock::new(|| parse(NAMES.into_iter()).unwrap_or_default());
+/// The spellings of the first five names, of the first ten, and of all. Each response takes a copy of the shortest list that
+/// suffices.
+static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
+    [5, 10, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
+});
 
 /// Adds the spellings of all names to a response.
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
-    let names = response.headers().iter().map(|(name, _)| name.as_str());
-    let mut fields = names.filter(|name| name.starts_with("x-riak-meta-")).peekable();
+    let names = || response.headers().keys().map(HeaderName::as_str);
+    let last = names().filter_map(|name| NAMES.iter().position(|known| *known == name)).max().unwrap_or(0);
+    let mut fields = names().filter(|name| name.starts_with("x-riak-meta-")).peekable();
     let spellings = fields.peek().is_some().then(|| parse(NAMES.into_iter().chain(fields))).flatten();
-    *response.extensions_mut() = spellings.unwrap_or_else(|| SPELLINGS.clone());
+    let fixed = || SPELLINGS.iter().find(|(count, _)| last < *count).map(|(_, spellings)| spellings.clone());
+    *response.extensions_mut() = spellings.or_else(fixed).unwrap_or_default();
     response
 }
 

@@ -3,7 +3,7 @@
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::Bucket;
 use http::request::Parts;
-use http::{HeaderMap, Method};
+use http::{HeaderMap, HeaderName, Method};
 
 use super::datatype::{Api, DataType};
 use super::delete::Delete;
@@ -106,7 +106,9 @@ impl Call {
 /// Parses the header `X-Cartwheel-Request-Id`, which contains 32 hexadecimal digits. The client chooses this id, and sends the
 /// same id if it repeats the request, so that the request is not executed twice.
 pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
-    let Some(header) = headers.get("x-cartwheel-request-id") else { return Ok(None) };
+    let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-request-id") }) else {
+        return Ok(None);
+    };
     let digits = header.to_str().map_err(|_| Refusal::RequestId)?;
     if digits.len() != 32 || !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
         return Err(Refusal::RequestId);

@@ -1,9 +1,11 @@
 //! The `Link` header, which contains links to other keys.
 
+use std::fmt;
+
 use crate::content::Link;
 
 use super::refusal::Refusal;
-use super::route::{quote, unquote};
+use super::route::{percent_encoded, quote, unquote};
 
 /// The form of the paths that a client uses. The links in the response have the same form.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,11 +17,11 @@ pub(super) enum PathForm {
 }
 
 impl PathForm {
-    /// Returns the path of a bucket. The name must be percent-encoded already.
-    pub fn bucket(self, bucket: &str) -> String {
+    /// Returns the path of a bucket without its name.
+    fn prefix(self) -> &'static str {
         match self {
-            Self::Buckets => format!("/buckets/{bucket}"),
-            Self::Riak => format!("/riak/{bucket}"),
+            Self::Buckets => "/buckets/",
+            Self::Riak => "/riak/",
         }
     }
 
@@ -67,14 +69,14 @@ fn target_of(path: &str) -> Option<(&str, Option<&str>)> {
     }
 }
 
-pub(super) fn render(links: &[Link], bucket: &[u8], form: PathForm) -> String {
-    let quoted = |name: &Option<bytes::Bytes>| quote(name.as_deref().unwrap_or_default());
-    let mut header = String::new();
-    for Link { bucket, key, tag } in links {
-        let (bucket, key, tag) = (quoted(bucket), quoted(key), quoted(tag));
-        header.push_str(&format!("<{}>; riaktag=\"{tag}\", ", form.key(&bucket, &key)));
-    }
-    header + &format!("<{}>; rel=\"up\"", form.bucket(&quote(bucket)))
+pub(super) fn render(links: &[Link], bucket: &[u8], form: PathForm) -> impl fmt::Display {
+    fmt::from_fn(move |f| {
+        let quoted = |name: &Option<bytes::Bytes>| quote(name.as_deref().unwrap_or_default());
+        for Link { bucket, key, tag } in links {
+            write!(f, "<{}>; riaktag=\"{}\", ", form.key(&quoted(bucket), &quoted(key)), quoted(tag))?;
+        }
+        write!(f, "<{}{}>; rel=\"up\"", form.prefix(), percent_encoded(bucket))
+    })
 }
 
 #[cfg(test)]
@@ -86,9 +88,9 @@ mod tests {
         let header = "</buckets/b%20c/keys/a%2Fb>; riaktag=\"next\", </buckets/p1>; rel=\"up\"";
         let links = parse(header).expect("well formed");
         assert_eq!(links.len(), 1);
-        assert_eq!(render(&links, b"p1", PathForm::Buckets), header);
+        assert_eq!(render(&links, b"p1", PathForm::Buckets).to_string(), header);
         let old = "</riak/b%20c/a%2Fb>; riaktag=\"next\", </riak/p1>; rel=\"up\"";
-        assert_eq!(render(&links, b"p1", PathForm::Riak), old);
+        assert_eq!(render(&links, b"p1", PathForm::Riak).to_string(), old);
         assert_eq!(parse(old), Ok(links));
         assert_eq!(parse("</riak/b/k>; riaktag=\"t\"").map(|links| links.len()), Ok(1));
     }

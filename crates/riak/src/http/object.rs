@@ -1,12 +1,14 @@
 //! Renders a single version of a key.
 
+use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Context, Value, Version};
 use http::StatusCode;
-use http::header::{CONTENT_ENCODING, ETAG, HeaderName, LAST_MODIFIED, LINK, VARY};
+use http::header::{CONTENT_ENCODING, ETAG, HeaderName, LAST_MODIFIED, LINK};
+use httpdate::HttpDate;
 
 use super::fields::{self, INDEX_PREFIX, META_PREFIX};
 use super::link::{self, PathForm};
@@ -39,12 +41,11 @@ impl RenderedVersion {
         })
     }
 
-    pub fn content_type(&self) -> String {
-        let lossy = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-        let media_type = self.content.content_type.as_ref().map(lossy);
-        let media_type = media_type.unwrap_or_else(|| "application/octet-stream".to_owned());
+    pub fn content_type(&self) -> Cow<'_, str> {
+        let media_type = self.content.content_type.as_deref().unwrap_or(b"application/octet-stream");
+        let media_type = String::from_utf8_lossy(media_type);
         match &self.content.charset {
-            Some(charset) => format!("{media_type}; charset={}", lossy(charset)),
+            Some(charset) => format!("{media_type}; charset={}", String::from_utf8_lossy(charset)).into(),
             None => media_type,
         }
     }
@@ -82,10 +83,15 @@ impl RenderedVersion {
                 response.headers_mut().append(name, response::header_value(&value));
             }
         }
-        set(&mut response, VARY, b"Accept-Encoding");
-        set(&mut response, LINK, link::render(&self.content.links, bucket, form).as_bytes());
-        set(&mut response, LAST_MODIFIED, httpdate::fmt_http_date(self.modified).as_bytes());
-        set(&mut response, ETAG, format!("\"{}\"", self.vtag).as_bytes());
+        let mut response = response::vary_encoding(response);
+        response::set_texts(
+            &mut response,
+            [
+                (LINK, &link::render(&self.content.links, bucket, form)),
+                (LAST_MODIFIED, &HttpDate::from(self.modified)),
+                (ETAG, &format_args!("\"{}\"", self.vtag)),
+            ],
+        );
         if let Some(encoding) = &self.content.content_encoding {
             set(&mut response, CONTENT_ENCODING, encoding);
         }

@@ -1,9 +1,11 @@
 //! Responses without an object.
 
-use bytes::Bytes;
+use std::fmt::{Display, Write};
+
+use bytes::{Bytes, BytesMut};
 use cartwheel_core::{Answer, ClientError, InvalidRequest, Key, QuorumKind, UnmetCondition};
 use http::header::{ALLOW, CONTENT_LENGTH, CONTENT_TYPE, HeaderName, VARY, WWW_AUTHENTICATE};
-use http::{HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue, StatusCode};
 
 use super::fields;
 use super::refusal::Refusal;
@@ -16,6 +18,9 @@ pub(super) const ERROR: HeaderName = HeaderName::from_static("x-cartwheel-error"
 pub(super) const DELETED: HeaderName = HeaderName::from_static("x-riak-deleted");
 pub(super) const JSON: &[u8] = b"application/json";
 
+/// The number of headers in the response for a value without metadata.
+const HEADERS_USUAL: usize = 7;
+
 pub fn pong() -> Response {
     html(StatusCode::OK, "OK".to_owned())
 }
@@ -24,8 +29,9 @@ pub(super) fn with_body(status: StatusCode, content_type: &[u8], body: Bytes) ->
     let length = body.len();
     let mut response = Response::new(body);
     *response.status_mut() = status;
+    *response.headers_mut() = HeaderMap::with_capacity(HEADERS_USUAL);
     set(&mut response, CONTENT_TYPE, content_type);
-    set(&mut response, CONTENT_LENGTH, length.to_string().as_bytes());
+    response.headers_mut().insert(CONTENT_LENGTH, length.into());
     response
 }
 
@@ -48,8 +54,9 @@ pub(super) fn json(status: StatusCode, json: impl Into<Bytes>) -> Response {
     vary_encoding(with_body(status, JSON, json.into()))
 }
 
-pub(super) fn vary_encoding(response: Response) -> Response {
-    with(response, VARY, b"Accept-Encoding")
+pub(super) fn vary_encoding(mut response: Response) -> Response {
+    response.headers_mut().insert(VARY, const { HeaderValue::from_static("Accept-Encoding") });
+    response
 }
 
 /// Returns the response with another header.
@@ -60,6 +67,18 @@ pub(super) fn with(mut response: Response, name: HeaderName, value: &[u8]) -> Re
 
 pub(super) fn set(response: &mut Response, name: HeaderName, value: &[u8]) {
     response.headers_mut().insert(name, header_value(value));
+}
+
+/// Sets headers to texts that the node has made. They share one buffer, because each allocation counts in a get.
+pub(super) fn set_texts<const N: usize>(response: &mut Response, headers: [(HeaderName, &dyn Display); N]) {
+    let mut buffer = BytesMut::with_capacity(256);
+    for (name, text) in headers {
+        // Writing to a buffer cannot fail.
+        _ = write!(buffer, "{text}");
+        let text = buffer.split().freeze();
+        let value = HeaderValue::from_maybe_shared(text);
+        response.headers_mut().insert(name, value.unwrap_or(const { HeaderValue::from_static("") }));
+    }
 }
 
 /// Converts stored bytes to a header value. Other APIs can store bytes that are not allowed in headers. They are escaped, so

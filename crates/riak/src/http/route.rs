@@ -142,14 +142,21 @@ fn name(segment: &str) -> Result<Vec<u8>, Refusal> {
 
 /// Decodes a name like Riak: it is percent-encoded, and `+` stands for a space.
 pub(super) fn unquote(text: &[u8]) -> Vec<u8> {
+    if !text.iter().any(|byte| matches!(byte, b'+' | b'%')) {
+        return text.to_vec();
+    }
     let blanks: Vec<u8> = text.iter().map(|&byte| if byte == b'+' { b' ' } else { byte }).collect();
     percent_decode(&blanks).collect()
 }
 
 pub(super) fn quote(name: &[u8]) -> String {
+    percent_encoded(name).to_string()
+}
+
+pub(super) fn percent_encoded(name: &[u8]) -> impl std::fmt::Display {
     use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
-    percent_encode(name, ESCAPED).to_string()
+    percent_encode(name, ESCAPED)
 }
 
 #[cfg(test)]

@@ -70,11 +70,14 @@ fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[
 }
 
 fn part_headers(sibling: &RenderedVersion, (bucket, form): (&[u8], PathForm)) -> Vec<u8> {
-    let mut headers = vec![("Content-Type".to_owned(), sibling.content_type().into_bytes())];
+    let mut headers = vec![("Content-Type".to_owned(), sibling.content_type().as_bytes().to_vec())];
     if let Some(encoding) = sibling.encoding() {
         headers.push(("Content-Encoding".to_owned(), encoding.into_bytes()));
     }
-    headers.push(("Link".to_owned(), link::render(&sibling.content.links, bucket, form).into_bytes()));
+    headers.push((
+        "Link".to_owned(),
+        link::render(&sibling.content.links, bucket, form).to_string().into_bytes(),
+    ));
     headers.push(("Etag".to_owned(), sibling.vtag.clone().into_bytes()));
     headers.push(("Last-Modified".to_owned(), httpdate::fmt_http_date(sibling.modified).into_bytes()));
     if sibling.deleted {
