@@ -12,7 +12,7 @@ use std::task::{Context, Waker};
 
 use bytes::Bytes;
 use cartwheel_riak::http::spell_header_name;
-use http::{Extensions, HeaderName, Request, Response};
+use http::{Extensions, Request, Response};
 use http_body_util::Empty;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -50,7 +50,8 @@ static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
 
 /// Adds the spellings of all names to a response.
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
-    let names = || response.headers().keys().map(HeaderName::as_str);
+    // hyper needs a spelling for each value of a header.
+    let names = || response.headers().iter().map(|(name, _)| name.as_str());
     let last = names().filter_map(|name| NAMES.iter().position(|known| *known == name)).max().unwrap_or(0);
     let mut fields = names().filter(|name| name.starts_with("x-riak-meta-")).peekable();
     let spellings = fields.peek().is_some().then(|| parse(NAMES.into_iter().chain(fields))).flatten();
