@@ -3,6 +3,9 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+
 use crate::background::{Admission, Background, ThrottleChange, surcharge};
 use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
 use crate::config::{Boot, Config};
@@ -16,7 +19,6 @@ use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
 use crate::replica::{HintTotals, ReplicaServer, Update};
 use crate::ring::{Partition, Placement, PreferenceList};
-use crate::rng::CoreRng;
 use crate::storage::{StorageOp, StorageRequest};
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Policy, Siblings};
@@ -59,7 +61,8 @@ pub(crate) struct Env {
     pub confirmed_by: BTreeSet<NodeId>,
     /// The wall clock at the start. Only planted bugs use it.
     started_at: WallTime,
-    rng: CoreRng,
+    /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
+    rng: ChaCha8Rng,
     pub background: Background,
     next_op: u64,
     last_mint: u64,
@@ -77,7 +80,7 @@ impl Env {
         boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
         // Operation ids start at a random 63-bit number, so that a late reply to an earlier boot does not match an
         // operation of this boot.
-        let mut rng = CoreRng::new(boot.seed);
+        let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
         let cluster = boot.cluster.clone().unwrap_or_else(|| Arc::new(initial_cluster(&config)));
         let liveness = Liveness::new(config.node, cluster.remaining_nodes());
@@ -119,7 +122,7 @@ impl Env {
 pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
     // Do not reuse the random numbers that `Env` draws from the same seed.
     seed[31] ^= 1;
-    CoreRng::new(seed).next_u64() >> 16
+    ChaCha8Rng::from_seed(seed).next_u64() >> 16
 }
 
 impl Env {

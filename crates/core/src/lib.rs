@@ -54,7 +54,6 @@ mod peer_requests;
 mod pending_storage;
 pub mod replica;
 pub mod ring;
-mod rng;
 pub mod storage;
 pub mod time;
 pub mod version;

@@ -40,11 +40,12 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use foca::{Foca, Incarnation, Member, Message, NoCustomBroadcast, Notification, State, TimerToken};
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
 
 use self::codec::{PACKET_BYTES_MAX, Packet, SwimCodec};
 use self::identity::Identity;
 use crate::id::NodeId;
-use crate::rng::CoreRng;
 use crate::time::Instant;
 
 /// k: the number of other nodes that are asked to probe a node that does not answer. This value and the next two are
@@ -127,7 +128,7 @@ pub(crate) struct Swim {
     me: NodeId,
     /// T': each node probes one other node per interval, and tries to reach one of the members that it considers down.
     interval: Duration,
-    foca: Foca<Identity, SwimCodec, CoreRng, NoCustomBroadcast>,
+    foca: Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>,
     members: BTreeSet<NodeId>,
     down: BTreeSet<NodeId>,
     /// The last down member to which this node has announced itself. The down members take turns.
@@ -144,7 +145,7 @@ impl Swim {
         Self {
             me,
             interval,
-            foca: Foca::new(identity, foca_config(interval, 1), CoreRng::new(seed), SwimCodec),
+            foca: Foca::new(identity, foca_config(interval, 1), ChaCha8Rng::from_seed(seed), SwimCodec),
             members: BTreeSet::new(),
             down: BTreeSet::new(),
             last_announced_to: me,
@@ -237,7 +238,7 @@ impl Swim {
         &mut self,
         now: Instant,
         out: &mut Vec<SwimEffect>,
-        act: impl FnOnce(&mut Foca<Identity, SwimCodec, CoreRng, NoCustomBroadcast>, &mut Effects) -> R,
+        act: impl FnOnce(&mut Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>, &mut Effects) -> R,
     ) -> R {
         let mut effects = Effects {
             now,

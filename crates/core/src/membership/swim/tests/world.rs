@@ -5,10 +5,11 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use bytes::Bytes;
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
 
 use super::super::{Identity, IgnoredSwimMessages, Swim, SwimEffect, SwimTimer};
 use crate::id::NodeId;
-use crate::rng::CoreRng;
 use crate::time::Instant;
 
 pub const INTERVAL: Duration = Duration::from_secs(1);
@@ -53,7 +54,7 @@ pub struct World {
     sent_to: BTreeMap<NodeId, u64>,
     events_queued: u64,
     starts: u64,
-    rng: CoreRng,
+    rng: ChaCha8Rng,
 }
 
 impl World {
@@ -77,7 +78,7 @@ impl World {
             sent_to: BTreeMap::new(),
             events_queued: 0,
             starts: 0,
-            rng: CoreRng::new(key),
+            rng: ChaCha8Rng::from_seed(key),
         };
         for node in 0..nodes {
             world.start(NodeId(node), 1);
