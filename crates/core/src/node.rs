@@ -233,7 +233,7 @@ impl<'a> Status<'a> {
 
     /// Returns the number of exchanges that this node still has to lead in order to fetch missing data.
     pub fn fetches(&self) -> usize {
-        self.node.machines.exchanges.fetches()
+        self.node.machines.exchanges.schedule.fetches()
     }
 
     /// Returns the number of keys that differed in exchanges led by this node, since its start.

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::exchange::{LEAVES_PER_STEP, NODES_PER_STEP};
-use super::tree::{Leaf, TreeHash, TreeNode};
+use super::tree::{TreeHash, TreeNode};
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
@@ -19,29 +19,39 @@ use crate::version::Digest;
 pub(crate) struct ExchangeServer;
 
 impl ExchangeServer {
-    pub fn on_compare(
-        cx: &mut Cx,
-        from: NodeId,
-        op: OpId,
-        partition: Partition,
-        theirs: Vec<(TreeNode, TreeHash)>,
-    ) {
-        if cx.storage_has_room() && Self::is_home_of(cx, partition) && theirs.len() <= NODES_PER_STEP {
-            cx.background_done(1);
-            let nodes = theirs.iter().map(|(node, _)| *node).collect();
-            cx.storage(StorageOp::TreeHashes { partition, nodes }, Waiter::AnswerHashes { from, op, theirs });
+    /// Asks the store for its side of the comparison. A question that this node cannot answer gets no reply.
+    pub fn on_question(cx: &mut Cx, from: NodeId, question: AntiEntropyMessage) {
+        let ring = &cx.env.cluster.ring;
+        let can_read = |partition: Partition| {
+            cx.storage_has_room()
+                && partition.0 < ring.partitions()
+                && ring.is_home_of(cx.me(), partition, cx.env.config.n)
+        };
+        match question {
+            AntiEntropyMessage::Compare { op, partition, nodes: theirs }
+                if can_read(partition) && theirs.len() <= NODES_PER_STEP =>
+            {
+                cx.background_done(1);
+                let nodes = theirs.iter().map(|(node, _)| *node).collect();
+                let waiter = Waiter::AnswerHashes { from, op, theirs };
+                cx.storage(StorageOp::TreeHashes { partition, nodes }, waiter);
+            }
+            AntiEntropyMessage::Keys { op, partition, leaves, keys: theirs }
+                if can_read(partition) && leaves.len() <= LEAVES_PER_STEP =>
+            {
+                cx.background_done(leaves.len());
+                let waiter = Waiter::AnswerKeys { from, op, theirs };
+                cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
+            }
+            _ => {}
         }
     }
 
     /// Answers that nothing differs, so that the data of an old copy of the disk does not spread.
     pub fn reply_no_difference(cx: &mut Cx, from: NodeId, question: &AntiEntropyMessage) {
-        let answer = match question {
-            AntiEntropyMessage::Compare { op, .. } => {
-                AntiEntropyMessage::Differ { op: *op, nodes: Vec::new() }
-            }
-            AntiEntropyMessage::Keys { op, .. } => {
-                AntiEntropyMessage::KeysDiffer { op: *op, keys: Vec::new() }
-            }
+        let answer = match *question {
+            AntiEntropyMessage::Compare { op, .. } => AntiEntropyMessage::Differ { op, nodes: Vec::new() },
+            AntiEntropyMessage::Keys { op, .. } => AntiEntropyMessage::KeysDiffer { op, keys: Vec::new() },
             AntiEntropyMessage::Differ { .. } | AntiEntropyMessage::KeysDiffer { .. } => return,
         };
         cx.send(from, Message::AntiEntropy(answer));
@@ -61,20 +71,6 @@ impl ExchangeServer {
         cx.send(from, Message::AntiEntropy(AntiEntropyMessage::Differ { op, nodes }));
     }
 
-    pub fn on_keys(
-        cx: &mut Cx,
-        from: NodeId,
-        op: OpId,
-        partition: Partition,
-        leaves: Vec<Leaf>,
-        theirs: Vec<(Key, Digest)>,
-    ) {
-        if cx.storage_has_room() && Self::is_home_of(cx, partition) && leaves.len() <= LEAVES_PER_STEP {
-            cx.background_done(leaves.len());
-            cx.storage(StorageOp::LeafKeys { partition, leaves }, Waiter::AnswerKeys { from, op, theirs });
-        }
-    }
-
     /// Compares the store's keys with those of the leader, and replies with the keys that differ.
     pub fn on_leaf_keys(
         cx: &mut Cx,
@@ -87,11 +83,6 @@ impl ExchangeServer {
         cx.background_done(ours.len());
         let keys = differing_keys(theirs, ours);
         cx.send(from, Message::AntiEntropy(AntiEntropyMessage::KeysDiffer { op, keys }));
-    }
-
-    fn is_home_of(cx: &Cx, partition: Partition) -> bool {
-        let ring = &cx.env.cluster.ring;
-        partition.0 < ring.partitions() && ring.is_home_of(cx.me(), partition, cx.env.config.n)
     }
 }
 

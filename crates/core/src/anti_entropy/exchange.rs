@@ -58,7 +58,7 @@ const KEYS_PER_LIST: usize = 1_024;
 /// The exchanges that this node leads. It runs one at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Exchanges {
-    schedule: Schedule,
+    pub schedule: Schedule,
     running: Option<Exchange>,
     timer: Option<Instant>,
     /// The number of keys that were repaired together the last time, and the size of their values.
@@ -132,10 +132,6 @@ impl Exchanges {
         self.schedule_next(cx);
     }
 
-    pub fn on_members_changed(&mut self, cx: &mut Cx) {
-        self.schedule.on_members_changed(cx);
-    }
-
     pub fn recover(&mut self, cx: &mut Cx) {
         self.schedule.recover(cx);
         self.schedule_next(cx);
@@ -145,23 +141,11 @@ impl Exchanges {
         self.running.is_none() && self.schedule.fetches() == 0
     }
 
-    pub fn fetches(&self) -> usize {
-        self.schedule.fetches()
-    }
-
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.as_ref().is_some_and(|exchange| {
             let Repairs { reads, writes, local_reads, .. } = &exchange.repairs;
             local_reads.contains(key) || reads.values().chain(writes.values()).any(|busy| busy == key)
         })
-    }
-
-    pub fn has_received(&self) -> bool {
-        self.schedule.has_received()
-    }
-
-    pub fn take_received(&mut self) -> Vec<Partition> {
-        self.schedule.take_received()
     }
 
     /// Starts the next exchange, or continues a throttled one. If an exchange is still waiting for a reply, it has
@@ -350,9 +334,21 @@ impl Exchanges {
     }
 
     fn run_step(&mut self, cx: &mut Cx, step: Step, batch: usize) {
+        let Some(exchange) = &mut self.running else { return };
+        let (op, partition) = (exchange.op, exchange.partition);
         match step {
-            Step::Compare => self.load_hashes(cx),
-            Step::List => self.list_leaves(cx, batch),
+            Step::Compare => {
+                let start = exchange.nodes_left.len().saturating_sub(NODES_PER_STEP);
+                exchange.nodes_sent = exchange.nodes_left.split_off(start);
+                let nodes = exchange.nodes_sent.clone();
+                cx.storage(StorageOp::TreeHashes { partition, nodes }, Waiter::ExchangeHashes { op });
+            }
+            Step::List => {
+                let batch = batch.min(exchange.leaves_left.len());
+                let leaves: Vec<Leaf> = exchange.leaves_left.drain(..batch).collect();
+                let waiter = Waiter::ExchangeKeys { op, leaves: leaves.clone() };
+                cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
+            }
             Step::Repair => self.repair(cx, batch),
         }
     }
@@ -362,23 +358,6 @@ impl Exchanges {
         let (keys, bytes) = self.last_repair;
         let fitting = keys as u64 * REPAIR_BYTES / bytes.max(1);
         usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
-    }
-
-    fn load_hashes(&mut self, cx: &mut Cx) {
-        let Some(exchange) = &mut self.running else { return };
-        let start = exchange.nodes_left.len().saturating_sub(NODES_PER_STEP);
-        exchange.nodes_sent = exchange.nodes_left.split_off(start);
-        let (op, partition, nodes) = (exchange.op, exchange.partition, exchange.nodes_sent.clone());
-        cx.storage(StorageOp::TreeHashes { partition, nodes }, Waiter::ExchangeHashes { op });
-    }
-
-    fn list_leaves(&mut self, cx: &mut Cx, batch: usize) {
-        let Some(exchange) = &mut self.running else { return };
-        let batch = batch.min(exchange.leaves_left.len());
-        let leaves: Vec<Leaf> = exchange.leaves_left.drain(..batch).collect();
-        let (op, partition) = (exchange.op, exchange.partition);
-        let waiter = Waiter::ExchangeKeys { op, leaves: leaves.clone() };
-        cx.storage(StorageOp::LeafKeys { partition, leaves }, waiter);
     }
 
     /// Starts the next step if no repair is in flight.

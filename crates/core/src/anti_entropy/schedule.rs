@@ -14,7 +14,7 @@ use crate::ring::{Partition, Phase};
 const FETCH_DELAY: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum Purpose {
     /// Two homes compare their data. This is repeated for ever.
     Compare,
     /// This node fetches the data that was on its lost disk. This is done once.
@@ -31,7 +31,7 @@ struct Fetch {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     /// The partitions that this node compares as the leader, each with the other home. The first pair is next.
     pairs: VecDeque<(Partition, NodeId)>,
     /// The partitions that this node must fetch. The first one whose peer is available is next.
@@ -39,7 +39,7 @@ pub(super) struct Schedule {
     /// The partitions of which this node is a new home, and which it has not fetched completely.
     receiving: BTreeSet<Partition>,
     /// The partitions that this node has fetched completely as a new home, and has not reported to membership yet.
-    received: Vec<Partition>,
+    pub received: Vec<Partition>,
 }
 
 impl Schedule {
@@ -108,16 +108,6 @@ impl Schedule {
 
     pub fn fetches(&self) -> usize {
         self.fetches.len()
-    }
-
-    /// Returns whether [`take_received`](Self::take_received) would return any partition.
-    pub fn has_received(&self) -> bool {
-        !self.received.is_empty()
-    }
-
-    /// Returns the partitions that this node has fetched as a new home since the last call.
-    pub fn take_received(&mut self) -> Vec<Partition> {
-        core::mem::take(&mut self.received)
     }
 
     pub fn next(&mut self, cx: &mut Cx) -> Option<(Partition, NodeId, Purpose)> {

@@ -52,7 +52,7 @@ impl Machines {
         }
         if core::mem::take(&mut cx.env.members_changed) {
             self.failure_detector.on_members_changed(cx);
-            self.exchanges.on_members_changed(cx);
+            self.exchanges.schedule.on_members_changed(cx);
         }
         let counts_changed = core::mem::take(&mut cx.env.replica_counts_changed);
         if counts_changed && self.ring == cx.env.cluster.ring.version() {
@@ -67,8 +67,8 @@ impl Machines {
         }
         // A node may only report partitions for a ring version that is saved on its disk. A partition that no other
         // node holds can be complete before that, and is then reported later.
-        if self.exchanges.has_received() && cx.env.cluster.has_seen(cx.me(), self.ring) {
-            for partition in self.exchanges.take_received() {
+        if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {
+            for partition in core::mem::take(&mut self.exchanges.schedule.received) {
                 self.gossip.report_received(cx, partition);
             }
         }
@@ -416,14 +416,9 @@ impl Machines {
 
     fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {
         match message {
-            AntiEntropyMessage::Compare { op, partition, nodes } => {
-                ExchangeServer::on_compare(cx, from, op, partition, nodes);
-            }
             AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),
-            AntiEntropyMessage::Keys { op, partition, leaves, keys } => {
-                ExchangeServer::on_keys(cx, from, op, partition, leaves, keys);
-            }
             AntiEntropyMessage::KeysDiffer { op, keys } => self.exchanges.on_keys_differ(cx, from, op, keys),
+            question => ExchangeServer::on_question(cx, from, question),
         }
     }
 
