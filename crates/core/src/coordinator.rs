@@ -14,7 +14,7 @@ mod request_memory;
 pub(crate) use conditional::ConditionalPut;
 pub(crate) use forward::ForwardedPuts;
 pub(crate) use get::{CheckedPut, GetCaller, Gets};
-pub(crate) use listings::{Listings, LocalScan, ScanServer};
+pub(crate) use listings::{Listings, LocalScan};
 pub(crate) use put::{PutRequest, Puts, answer_caller};
 
 use crate::id::{CallId, NodeId, OpId};

@@ -50,8 +50,6 @@ const SECOND_TIMEOUT_FACTOR: u32 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Listings {
     running: BTreeMap<CallId, ActiveListing>,
-    /// The listing to which each requested page belongs.
-    pending: BTreeMap<OpId, CallId>,
 }
 
 #[derive(Debug)]
@@ -89,14 +87,10 @@ struct Stream {
     /// The node is one of the first `n` homes of each partition.
     n: u8,
     source: Source,
-    state: State,
-}
-
-#[derive(Debug)]
-enum State {
-    /// No request is in progress. The next page, if there is one, starts after this entry.
-    Idle(Option<Entry>),
-    Pending(PendingScan),
+    /// The next page, if there is one, starts after this entry.
+    after: Option<Entry>,
+    /// The request for that page, if one is in progress.
+    pending: Option<PendingScan>,
 }
 
 #[derive(Debug)]
@@ -158,11 +152,8 @@ impl Listings {
     pub fn cancel(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.remove(&call) else { return };
         cx.disarm(listing.expires_at, Timer::Coverage(call));
-        for stream in &listing.streams {
-            if let State::Pending(pending) = &stream.state {
-                self.pending.remove(&pending.op);
-                cx.disarm(pending.timer_at, Timer::CoveragePage(pending.op));
-            }
+        for pending in listing.streams.into_iter().filter_map(|stream| stream.pending) {
+            cx.disarm(pending.timer_at, Timer::CoveragePage(pending.op));
         }
     }
 
@@ -173,19 +164,23 @@ impl Listings {
         }
     }
 
+    /// Returns the listing that waits for the page `op`, with its call and the index of the stream.
+    fn waiting_for(&mut self, op: OpId) -> Option<(CallId, &mut ActiveListing, usize)> {
+        let has_op = |stream: &Stream| stream.pending.as_ref().is_some_and(|pending| pending.op == op);
+        self.running.iter_mut().find_map(|(call, listing)| {
+            let at = listing.streams.iter().position(has_op)?;
+            Some((*call, listing, at))
+        })
+    }
+
     /// Repeats the request of a page that has exceeded its timeout. After the second timeout, other homes take over.
     pub fn on_page_timeout(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(call) = self.pending.get(&op).copied() else { return };
-        let Some(listing) = self.running.get_mut(&call) else { return };
-        let Some(Stream { node, n, state, .. }) = listing.stream_of(op).map(|at| &mut listing.streams[at])
-        else {
-            return;
-        };
-        let State::Pending(pending) = state else { return };
+        let Some((_, listing, at)) = self.waiting_for(op) else { return };
+        let Stream { node, n, pending: Some(pending), .. } = &mut listing.streams[at] else { return };
         match pending.attempt {
             Attempt::First => {}
-            Attempt::Second => return self.reassign(cx, call, op, &Refusal::Overloaded),
-            Attempt::Paused => return self.replace_stream(cx, call, op),
+            Attempt::Second => return self.reassign(cx, op, &Refusal::Overloaded),
+            Attempt::Paused => return self.replace_stream(cx, op),
         }
         cx.record_missed_reply(*node, pending.sent_at);
         pending.attempt = Attempt::Second;
@@ -195,31 +190,38 @@ impl Listings {
         cx.send(*node, Message::Coverage(ask));
     }
 
-    pub fn on_page(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<EntryPage, Refusal>) {
-        let Some(call) = self.pending.get(&op).copied() else { return };
-        let Some(listing) = self.running.get_mut(&call) else { return };
-        let Some(at) = listing.stream_of(op).filter(|at| listing.streams[*at].node == from) else { return };
-        if cx.time() >= listing.expires_at {
-            return self.end(cx, call, CoverageError::Timeout);
+    /// Handles the result of a scan of this node's records. If this node is no longer a home of all partitions, the result
+    /// is refused: records that it has handed over are deleted here, so they may be missing in the result.
+    pub fn on_scanned(&mut self, cx: &mut Cx, scan: &LocalScan, found: Result<EntryPage, StorageError>) {
+        let result = scan.check_partitions(cx).and(found.map_err(|_| Refusal::StorageFailed));
+        if scan.from == cx.me() {
+            self.on_page(cx, scan.from, scan.op, result);
+        } else {
+            scan.reply(cx, result);
         }
+    }
+
+    pub fn on_page(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<EntryPage, Refusal>) {
+        let Some((call, listing, at)) = self.waiting_for(op) else { return };
+        let stream = &mut listing.streams[at];
         match result {
-            Ok(found) if listing.streams[at].makes_progress(&found) => {
-                listing.streams[at].add_page(cx, found);
-                self.pending.remove(&op);
+            _ if stream.node != from => {}
+            _ if cx.time() >= listing.expires_at => self.end(cx, call, CoverageError::Timeout),
+            // The next page must start after the start of this one. Otherwise the coordinator would request the same
+            // page for ever.
+            Ok(found) if found.next.is_none() || found.next > stream.after => {
+                stream.add_page(cx, found);
                 self.advance(cx, call);
             }
-            Ok(_) => self.reassign(cx, call, op, &Refusal::StorageFailed),
-            Err(refusal) => self.reassign(cx, call, op, &refusal),
+            Ok(_) => self.reassign(cx, op, &Refusal::StorageFailed),
+            Err(refusal) => self.reassign(cx, op, &refusal),
         }
     }
 
     /// Records that the node has not sent the page `op`, and assigns the rest of its entries to other homes.
-    fn reassign(&mut self, cx: &mut Cx, call: CallId, op: OpId, why: &Refusal) {
-        let Some(listing) = self.running.get_mut(&call) else { return };
-        let Some(at) = listing.stream_of(op) else { return };
-        let Stream { node, partitions, state: State::Pending(pending), .. } = &listing.streams[at] else {
-            return;
-        };
+    fn reassign(&mut self, cx: &mut Cx, op: OpId, why: &Refusal) {
+        let Some((_, listing, at)) = self.waiting_for(op) else { return };
+        let Stream { node, partitions, pending: Some(pending), .. } = &listing.streams[at] else { return };
         if pending.attempt == Attempt::Paused {
             // The network has duplicated the refusal.
             return;
@@ -235,19 +237,17 @@ impl Listings {
         for partition in failed.iter().filter(is_requested) {
             listing.failed_homes.insert((*partition, *node), may_answer_later);
         }
-        self.replace_stream(cx, call, op);
+        self.replace_stream(cx, op);
     }
 
     /// Replaces the stream that waits for the page `op` by streams from other homes. If all homes have failed, but some
     /// may answer later, the stream pauses first.
-    fn replace_stream(&mut self, cx: &mut Cx, call: CallId, op: OpId) {
-        self.pending.remove(&op);
-        let Some(listing) = self.running.get_mut(&call) else { return };
-        let Some(at) = listing.stream_of(op) else { return };
+    fn replace_stream(&mut self, cx: &mut Cx, op: OpId) {
+        let Some((call, listing, at)) = self.waiting_for(op) else { return };
         let mut stream = listing.streams.swap_remove(at);
-        let State::Pending(pending) = &mut stream.state else { return };
+        let Some(pending) = &mut stream.pending else { return };
         cx.disarm(pending.timer_at, Timer::CoveragePage(op));
-        let (partitions, after) = (&stream.partitions, pending.scan.after.as_ref());
+        let (partitions, after) = (&stream.partitions, stream.after.as_ref());
         if let Ok(streams) = listing.plan_streams(cx, partitions, after) {
             listing.streams.extend(streams);
             return self.advance(cx, call);
@@ -263,7 +263,6 @@ impl Listings {
         pending.timer_at = cx.time() + cx.env.config.replica_timeout;
         cx.arm(pending.timer_at, Timer::CoveragePage(op));
         listing.streams.push(stream);
-        self.pending.insert(op, call);
     }
 
     /// Sends the next part to the caller if it is complete. Otherwise, it requests the missing pages.
@@ -288,19 +287,12 @@ impl Listings {
         }
         let limit = (most - part.len()).min(ENTRIES_PER_PAGE_MAX) as u32;
         for stream in &mut listing.streams {
-            if let Some(op) = stream.request_page(cx, &listing.query, limit) {
-                self.pending.insert(op, call);
-            }
+            stream.request_page(cx, &listing.query, limit);
         }
     }
 }
 
 impl ActiveListing {
-    fn stream_of(&self, op: OpId) -> Option<usize> {
-        let has_op = |stream: &Stream| matches!(&stream.state, State::Pending(pending) if pending.op == op);
-        self.streams.iter().position(has_op)
-    }
-
     /// Returns streams that read the rest of the listing in these partitions from available homes.
     fn plan_streams(
         &self,
@@ -331,7 +323,8 @@ impl ActiveListing {
                 partitions: one.partitions.into(),
                 n,
                 source: Source { entries: VecDeque::new(), is_open: true },
-                state: State::Idle(after.cloned()),
+                after: after.cloned(),
+                pending: None,
             }));
         }
         Ok(streams)
@@ -361,38 +354,25 @@ impl HomeCounts {
 }
 
 impl Stream {
-    /// Returns whether the next page starts after the start of this one. Otherwise the coordinator would request the
-    /// same page for ever.
-    fn makes_progress(&self, found: &EntryPage) -> bool {
-        let State::Pending(pending) = &self.state else { return false };
-        found.next.is_none() || found.next > pending.scan.after
-    }
-
     fn add_page(&mut self, cx: &mut Cx, found: EntryPage) {
-        if let State::Pending(pending) = &self.state {
+        if let Some(pending) = self.pending.take() {
             cx.disarm(pending.timer_at, Timer::CoveragePage(pending.op));
         }
         self.source = Source { entries: found.entries.into(), is_open: found.next.is_some() };
-        self.state = State::Idle(found.next);
+        self.after = found.next;
     }
 
     /// Requests the next page if all entries are used up and there may be more.
-    fn request_page(&mut self, cx: &mut Cx, query: &Query, limit: u32) -> Option<OpId> {
-        let State::Idle(after) = &self.state else { return None };
-        if !self.source.needs_page() {
-            return None;
+    fn request_page(&mut self, cx: &mut Cx, query: &Query, limit: u32) {
+        if self.pending.is_some() || !self.source.needs_page() {
+            return;
         }
         let (query, partitions, n) = (query.clone(), Arc::clone(&self.partitions), self.n);
-        let scan = Box::new(Scan { query, partitions, after: after.clone(), limit });
+        let scan = Box::new(Scan { query, partitions, after: self.after.clone(), limit });
         let (op, sent_at) = (cx.next_op(), cx.time());
         let timer_at = sent_at + cx.env.config.replica_timeout;
-        self.state = State::Pending(PendingScan {
-            op,
-            scan: scan.clone(),
-            sent_at,
-            timer_at,
-            attempt: Attempt::First,
-        });
+        self.pending =
+            Some(PendingScan { op, scan: scan.clone(), sent_at, timer_at, attempt: Attempt::First });
         if self.node == cx.me() {
             // This request has no timeout of its own. If the store does not reply, the time limit of the listing
             // applies.
@@ -402,7 +382,6 @@ impl Stream {
             cx.arm(timer_at, Timer::CoveragePage(op));
             cx.send(self.node, Message::Coverage(CoverageMessage::Ask { op, n, scan }));
         }
-        Some(op)
     }
 }
 
@@ -415,43 +394,25 @@ pub(crate) struct LocalScan {
     pub partitions: Arc<[Partition]>,
 }
 
-/// Serves the scans of listings on the node that holds the records.
-#[derive(Debug)]
-pub(crate) struct ScanServer;
-
-impl ScanServer {
+impl LocalScan {
     /// Handles a scan request of a peer. `takes_part` is false if this node is not ready yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, takes_part: bool) {
-        let local = LocalScan { from, op, n, partitions: Arc::clone(&scan.partitions) };
-        let refusal =
-            if takes_part && cx.storage_has_room() { local.refusal(cx) } else { Some(Refusal::Overloaded) };
-        match refusal {
-            Some(refusal) => Self::reply(cx, from, op, Err(refusal)),
-            None => cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(local)),
+        let local = Self { from, op, n, partitions: Arc::clone(&scan.partitions) };
+        if !takes_part || !cx.storage_has_room() {
+            return local.reply(cx, Err(Refusal::Overloaded));
+        }
+        match local.check_partitions(cx) {
+            Ok(()) => cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(local)),
+            Err(refusal) => local.reply(cx, Err(refusal)),
         }
     }
 
-    /// Checks the result of a scan. If this node is no longer a home of all partitions, the result is refused: records
-    /// that it has handed over are deleted here, so they may be missing in the result.
-    pub fn check_result(
-        cx: &Cx,
-        scan: &LocalScan,
-        found: Result<EntryPage, StorageError>,
-    ) -> Result<EntryPage, Refusal> {
-        match scan.refusal(cx) {
-            Some(refusal) => Err(refusal),
-            None => found.map_err(|_| Refusal::StorageFailed),
-        }
+    fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {
+        cx.send(self.from, Message::Coverage(CoverageMessage::Answer { op: self.op, result }));
     }
 
-    pub fn reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<EntryPage, Refusal>) {
-        cx.send(to, Message::Coverage(CoverageMessage::Answer { op, result }));
-    }
-}
-
-impl LocalScan {
     /// Returns a refusal if this node cannot serve all partitions of the scan.
-    fn refusal(&self, cx: &Cx) -> Option<Refusal> {
+    fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
         let (ring, me, n) = (&cx.env.cluster.ring, cx.me(), self.n);
         let is_here = |partition: &Partition| {
             partition.0 < ring.partitions()
@@ -459,7 +420,7 @@ impl LocalScan {
                 && !cx.env.recovering.contains(partition)
         };
         let missing: Vec<Partition> = self.partitions.iter().copied().filter(|it| !is_here(it)).collect();
-        (!missing.is_empty()).then_some(Refusal::NotHere(missing))
+        if missing.is_empty() { Ok(()) } else { Err(Refusal::NotHere(missing)) }
     }
 }
 

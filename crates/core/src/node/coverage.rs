@@ -1,15 +1,12 @@
-//! Passes the requests, messages and storage results of listings to the coordinator or to the replica's part.
+//! Passes the requests and messages of listings to the coordinator or to the replica's part.
 
 use super::Machines;
 use crate::boundary::Output;
-use crate::coordinator::{LocalScan, ScanServer};
-use crate::coverage::{
-    CoverageError, CoverageMessage, CoverageOp, CoverageReply, CoverageRequest, EntryPage, Query,
-};
+use crate::coordinator::LocalScan;
+use crate::coverage::{CoverageError, CoverageMessage, CoverageOp, CoverageReply, CoverageRequest, Query};
 use crate::cx::Cx;
 use crate::id::NodeId;
 use crate::membership::StartupState;
-use crate::storage::StorageError;
 
 impl Machines {
     pub(super) fn on_coverage(&mut self, cx: &mut Cx, CoverageRequest { call, op }: CoverageRequest) {
@@ -39,24 +36,9 @@ impl Machines {
         match message {
             CoverageMessage::Ask { op, n, scan } => {
                 let takes_part = self.gossip.startup_state() == StartupState::Ready;
-                ScanServer::on_ask(cx, from, op, n, scan, takes_part);
+                LocalScan::on_ask(cx, from, op, n, scan, takes_part);
             }
             CoverageMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),
-        }
-    }
-
-    pub(super) fn on_scanned(
-        &mut self,
-        cx: &mut Cx,
-        scan: &LocalScan,
-        found: Result<EntryPage, StorageError>,
-    ) {
-        let LocalScan { from, op, .. } = *scan;
-        let result = ScanServer::check_result(cx, scan, found);
-        if from == cx.me() {
-            self.listings.on_page(cx, from, op, result);
-        } else {
-            ScanServer::reply(cx, from, op, result);
         }
     }
 }

@@ -84,7 +84,9 @@ impl Machines {
                 cx.send(from, Message::Reap(ReapMessage::Agree { op, keys, fence }));
             }
             (Saved { result, .. }, Some(Waiter::ClusterSaved)) => self.gossip.on_saved(cx, result.is_ok()),
-            (Found { result, .. }, Some(Waiter::Coverage(scan))) => self.on_scanned(cx, &scan, result),
+            (Found { result, .. }, Some(Waiter::Coverage(scan))) => {
+                self.listings.on_scanned(cx, &scan, result);
+            }
             (_, waiter) => unexpected("request", waiter.as_ref()),
         }
     }
