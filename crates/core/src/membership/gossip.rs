@@ -641,7 +641,7 @@ impl Gossip {
         Self::all_peers(cx).into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
-    fn is_ready(&self) -> bool {
+    pub fn is_ready(&self) -> bool {
         self.startup_state() == StartupState::Ready
     }
 

@@ -6,7 +6,6 @@ use crate::coordinator::LocalScan;
 use crate::coverage::{CoverageError, CoverageMessage, CoverageOp, CoverageReply, CoverageRequest, Query};
 use crate::cx::Cx;
 use crate::id::NodeId;
-use crate::membership::StartupState;
 
 impl Machines {
     pub(super) fn on_coverage(&mut self, cx: &mut Cx, CoverageRequest { call, op }: CoverageRequest) {
@@ -35,8 +34,7 @@ impl Machines {
     pub(super) fn on_coverage_message(&mut self, cx: &mut Cx, from: NodeId, message: CoverageMessage) {
         match message {
             CoverageMessage::Ask { op, n, scan } => {
-                let takes_part = self.gossip.startup_state() == StartupState::Ready;
-                LocalScan::on_ask(cx, from, op, n, scan, takes_part);
+                LocalScan::on_ask(cx, from, op, n, scan, self.gossip.is_ready());
             }
             CoverageMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),
         }

@@ -42,7 +42,7 @@ impl Machines {
 
     /// Lets the state machines react to changes that the last input has caused in other state machines.
     pub(super) fn follow_up(&mut self, cx: &mut Cx) {
-        if !self.postponed.is_empty() && self.gossip.startup_state() == StartupState::Ready {
+        if !self.postponed.is_empty() && self.gossip.is_ready() {
             for timer in core::mem::take(&mut self.postponed) {
                 self.on_timer(cx, timer);
             }
@@ -301,10 +301,6 @@ impl Machines {
         cx.end_suspicion(from);
         match message {
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
-            Message::Replica(message) if self.gossip.startup_state() != StartupState::Ready => {
-                ReplicaServer::refuse(cx, from, &message, self.reason_against_reads());
-                self.on_replica_answer(cx, from, message);
-            }
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
             Message::AntiEntropy(message) => match self.gossip.startup_state() {
@@ -323,11 +319,8 @@ impl Machines {
             Message::Liveness(LivenessMessage::Ping) => {
                 cx.send(from, Message::Liveness(LivenessMessage::Pong));
             }
-            Message::Reap(message) if self.gossip.startup_state() == StartupState::Ready => {
-                self.on_reap(cx, from, message);
-            }
-            Message::Reap(_) => {}
-            Message::Liveness(LivenessMessage::Pong) => {}
+            Message::Reap(message) if self.gossip.is_ready() => self.on_reap(cx, from, message),
+            Message::Reap(_) | Message::Liveness(LivenessMessage::Pong) => {}
             Message::Coverage(message) => self.on_coverage_message(cx, from, message),
         }
     }
@@ -342,7 +335,16 @@ impl Machines {
     }
 
     fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
+        let is_ready = self.gossip.is_ready();
         match message {
+            // This node may not know yet whether its disk is an old copy. Until then, its data must not count as a vote,
+            // and new data could be moved away with the old copy.
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } if !is_ready => {
+                ReplicaServer::read_reply(cx, from, op, Err(self.reason_against_reads()));
+            }
+            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_ready => {
+                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            }
             ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
             ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
                 // Earlier releases do not have this setting, and take the message for a `Read`. Their recordings must give the
@@ -366,12 +368,6 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            answer => self.on_replica_answer(cx, from, answer),
-        }
-    }
-
-    fn on_replica_answer(&mut self, cx: &mut Cx, from: NodeId, answer: ReplicaMessage) {
-        match answer {
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
             ReplicaMessage::DigestReply { op, digest } => {
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
@@ -382,10 +378,6 @@ impl Machines {
                 cx.env.marks.note(from, mark);
                 self.on_write_reply(cx, from, op, Ok(()));
             }
-            ReplicaMessage::Read { .. }
-            | ReplicaMessage::ReadDigest { .. }
-            | ReplicaMessage::Write { .. }
-            | ReplicaMessage::Confirm { .. } => {}
         }
     }
 
@@ -535,7 +527,7 @@ impl Machines {
             | Timer::Reap
             | Timer::ReapMore
             | Timer::Rebuild
-                if self.gossip.startup_state() != StartupState::Ready =>
+                if !self.gossip.is_ready() =>
             {
                 self.postponed.push(timer);
             }

@@ -110,24 +110,7 @@ impl ReplicaServer {
         }
     }
 
-    /// Rejects a request while this node does not know yet whether its disk is an old copy. Until then, its data must
-    /// not count as a vote, and new data could be moved away with the old copy. Reads get the reply `unreadable`.
-    pub fn refuse(cx: &mut Cx, from: NodeId, request: &ReplicaMessage, unreadable: ReplicaError) {
-        match *request {
-            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } => {
-                Self::read_reply(cx, from, op, Err(unreadable));
-            }
-            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } => {
-                Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
-            }
-            ReplicaMessage::ReadReply { .. }
-            | ReplicaMessage::DigestReply { .. }
-            | ReplicaMessage::WriteReply { .. }
-            | ReplicaMessage::Held { .. } => {}
-        }
-    }
-
-    fn read_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
+    pub fn read_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
         cx.send(to, Message::Replica(ReplicaMessage::ReadReply { op, result }));
     }
 
