@@ -366,6 +366,12 @@ impl Cx<'_> {
         self.storage(StorageOp::Apply { key, update }, waiter);
     }
 
+    /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if there is one.
+    pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
+        let (siblings, policy) = (self.received(siblings), self.policy(&key));
+        self.apply(key, Update::Merge { siblings, owed: hint_home, policy }, waiter);
+    }
+
     pub fn storage_has_room(&self) -> bool {
         self.env.pending_storage.in_flight() < self.env.config.storage_inflight_max as usize
     }

@@ -36,7 +36,6 @@ use crate::key::Key;
 use crate::message::{AntiEntropyMessage, Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::Update;
 use crate::ring::Partition;
 use crate::storage::{StorageError, StorageOp};
 use crate::time::Instant;
@@ -271,9 +270,7 @@ impl Exchanges {
             Ok(siblings) => {
                 exchange.repairs.merges_in_flight += 1;
                 self.last_repair.1 += siblings.value_bytes();
-                let siblings = cx.received(siblings);
-                let update = Update::Merge { siblings, owed: None, policy: cx.policy(&key) };
-                cx.apply(key, update, Waiter::ExchangeMerge { op: exchange.op });
+                cx.merge(key, siblings, None, Waiter::ExchangeMerge { op: exchange.op });
             }
             // The peer is recovering too. This does not make the exchange incomplete: otherwise, two homes that lost
             // their disks would wait for each other.

@@ -6,8 +6,7 @@ use alloc::sync::Arc;
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::boundary::{
-    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, Condition, InvalidRequest,
-    ReadOptions,
+    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, InvalidRequest, ReadOptions,
 };
 use crate::coordinator::quorum::{GetNeeds, Needs};
 use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, answer_caller};
@@ -24,7 +23,7 @@ use crate::message::{
 };
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::{Reaper, ReplicaServer, Update, Write, WriteContent};
+use crate::replica::{Reaper, ReplicaServer, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::{Instant, WallTime};
 use crate::version::{Context, Policy, Siblings};
@@ -137,7 +136,12 @@ impl Machines {
         let needs = Needs::of_write(&options, &props)?;
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at);
         Self::check_data_type(cx, &put)?;
-        self.start_put(cx, Caller::Client(call), options.condition, put)
+        let (caller, condition) = (Caller::Client(call), options.condition);
+        if condition.is_some() && !self.puts.knows(&put) {
+            return self.read_for_put(cx, ConditionalPut { caller, condition, put, is_done: false });
+        }
+        self.coordinate_or_forward(cx, caller, put);
+        Ok(())
     }
 
     /// Refuses a change of a data type in a bucket that drops siblings. A data type merges all siblings, so such a
@@ -149,23 +153,6 @@ impl Machines {
             }
             _ => Ok(()),
         }
-    }
-
-    fn start_put(
-        &mut self,
-        cx: &mut Cx,
-        caller: Caller,
-        condition: Option<Condition>,
-        put: PutRequest,
-    ) -> Result<(), ClientError> {
-        match condition {
-            Some(condition) if !self.puts.knows(&put) => {
-                let condition = Some(condition);
-                self.read_for_put(cx, ConditionalPut { caller, condition, put, is_done: false })?;
-            }
-            _ => self.coordinate_or_forward(cx, caller, put),
-        }
-        Ok(())
     }
 
     fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
@@ -202,31 +189,20 @@ impl Machines {
         Ok(())
     }
 
-    /// Applies a change again that the local data type has refused. If the get has failed, or has found nothing new, the
-    /// change is refused again.
-    fn repeat_refused_put(
-        &mut self,
-        cx: &mut Cx,
-        caller: Caller,
-        put: PutRequest,
-        read: Result<Answer, ClientError>,
-    ) {
-        // Only a whole state may be merged.
-        if let Ok(Answer { siblings, seen: None, .. }) = read
-            && !siblings.is_empty()
-        {
-            let (siblings, policy) = (cx.received(siblings), cx.policy(&put.key));
-            let update = Update::Merge { siblings, owed: None, policy };
-            cx.apply(put.key.clone(), update, Waiter::Ignored);
-        }
-        self.puts.start(cx, caller, put);
-    }
-
     /// Continues a put whose get has finished.
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else { return };
         let ConditionalPut { caller, condition, mut put, is_done } = *conditional;
-        let Some(condition) = condition else { return self.repeat_refused_put(cx, caller, put, result) };
+        let Some(condition) = condition else {
+            // The local data type has refused the change. If the get has failed, or has found nothing new, it refuses
+            // the change again. Only a whole state may be merged.
+            if let Ok(Answer { siblings, seen: None, .. }) = result
+                && !siblings.is_empty()
+            {
+                cx.merge(put.key.clone(), siblings, None, Waiter::Ignored);
+            }
+            return self.puts.start(cx, caller, put);
+        };
         let error = match result {
             Ok(_) if is_done => None,
             Ok(answer) => {
@@ -503,16 +479,6 @@ impl Machines {
         [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
     }
 
-    fn work_in_progress(&self, cx: &Cx) -> WorkInProgress {
-        WorkInProgress {
-            oldest_ring: self.oldest_ring(),
-            is_forwarding: self.forwards.running() > 0,
-            is_drained: self.handoff.is_idle()
-                && cx.env.hint_totals.totals().is_empty()
-                && cx.env.pending_storage.in_flight() == 0,
-        }
-    }
-
     pub(super) fn on_timeout(&mut self, cx: &mut Cx) {
         while let Some(timer) = cx.env.deadlines.pop_due(cx.now.monotonic) {
             self.on_timer(cx, timer);
@@ -560,11 +526,14 @@ impl Machines {
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => {
-                if self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty() {
-                    cx.env.may_lack_hints = false;
-                }
-                let work_in_progress = self.work_in_progress(cx);
-                self.gossip.on_timer(cx, work_in_progress);
+                let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
+                cx.env.may_lack_hints &= !has_handed_over;
+                let work = WorkInProgress {
+                    oldest_ring: self.oldest_ring(),
+                    is_forwarding: self.forwards.running() > 0,
+                    is_drained: has_handed_over && cx.env.pending_storage.in_flight() == 0,
+                };
+                self.gossip.on_timer(cx, work);
                 self.serve_waiting_clients(cx);
             }
             Timer::Probe => membership::on_probe_timer(cx),

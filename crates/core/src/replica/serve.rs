@@ -97,9 +97,7 @@ impl ReplicaServer {
         if hint_home.is_some_and(|home| !cx.may_store_hint(home, &key)) {
             return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
-        let update =
-            Update::Merge { siblings: cx.received(siblings), owed: hint_home, policy: cx.policy(&key) };
-        cx.apply(key, update, Waiter::Write { from, op });
+        cx.merge(key, siblings, hint_home, Waiter::Write { from, op });
     }
 
     /// Acknowledges a write. Call this only when the state is durable.
