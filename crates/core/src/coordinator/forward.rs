@@ -102,8 +102,7 @@ impl ForwardedPuts {
         let Some(forward) = self.running.get_mut(&op) else { return };
         if forward.coordinator == from {
             forward.is_accepted = true;
-            let expires_at = forward.put.expires_at;
-            forward.rearm(cx, op, expires_at);
+            forward.rearm(cx, op, forward.put.expires_at);
         }
     }
 
@@ -130,33 +129,30 @@ impl ForwardedPuts {
             return if forward.coordinator == from { self.try_next(cx, op) } else { None };
         }
         let forward = self.end(cx, op)?;
-        let result =
-            match result {
-                Err(
-                    ClientError::Refused(_) | ClientError::Invalid(_) | ClientError::SiblingsTooLarge { .. },
-                ) if forward.put.may_be_done => Err(forward.put.timeout()),
-                result => result,
-            };
+        let is_refused = matches!(
+            result,
+            Err(ClientError::Refused(_) | ClientError::Invalid(_) | ClientError::SiblingsTooLarge { .. })
+        );
+        let result = if is_refused && forward.put.may_be_done { Err(forward.put.timeout()) } else { result };
         answer_caller(cx, forward.caller, result);
         None
     }
 
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
-        let forward = self.running.get(&op)?;
-        let (coordinator, sent_at, is_accepted) = (forward.coordinator, forward.sent_at, forward.is_accepted);
+        let forward = self.running.get_mut(&op)?;
         if cx.time() >= forward.put.expires_at {
             let forward = self.end(cx, op)?;
             answer_caller(cx, forward.caller, Err(forward.put.timeout()));
             return None;
         }
-        if !is_accepted {
-            cx.record_missed_reply(coordinator, sent_at);
+        if !forward.is_accepted {
+            cx.record_missed_reply(forward.coordinator, forward.sent_at);
             if cx.has(Flaw::RetryNewCoordinator) {
                 let request = RequestId(u128::from(cx.random()) << 64);
-                Arc::make_mut(&mut self.running.get_mut(&op)?.put.write).request = request;
+                Arc::make_mut(&mut forward.put.write).request = request;
             }
         }
-        self.running.get_mut(&op)?.put.may_be_done = true;
+        forward.put.may_be_done = true;
         self.try_next(cx, op)
     }
 
@@ -164,8 +160,7 @@ impl ForwardedPuts {
         let forward = self.running.get_mut(&op)?;
         let Some(next) = forward.candidates.pop() else {
             // All coordinators were asked. One of them may still reply.
-            let expires_at = forward.put.expires_at;
-            forward.rearm(cx, op, expires_at);
+            forward.rearm(cx, op, forward.put.expires_at);
             return None;
         };
         if next == cx.me() {

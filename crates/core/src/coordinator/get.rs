@@ -278,8 +278,8 @@ impl Gets {
             return None;
         }
         if cx.time() >= get.expires_at {
-            let result =
-                if get.tally.is_met() { Ok(get.response()) } else { Err(get.tally.timeout_of_get()) };
+            let timeout = get.tally.timeout(QuorumKind::R, QuorumKind::Pr);
+            let result = if get.tally.is_met() { Ok(get.response()) } else { Err(timeout) };
             let checked = get.respond(cx, result);
             self.finish(cx, op);
             return checked;

@@ -114,28 +114,23 @@ impl Puts {
     /// Coordinates the put. If the same request is running or has succeeded, the caller gets the same response.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let request = put.write.request;
-        match self.memory.status(request, &put.key).cloned() {
+        let done_elsewhere =
+            || self.remote_dot(cx, &caller, &put).map(|dot| RequestStatus::Done { dot, answer: None });
+        let status = self.memory.status(request, &put.key).cloned().or_else(done_elsewhere);
+        if matches!(status, Some(RequestStatus::Running(_) | RequestStatus::Done { .. })) {
+            cx.event(Event::RequestRepeated { request });
+        }
+        match status {
             Some(RequestStatus::Running(op)) => {
-                cx.event(Event::RequestRepeated { request });
                 if let Some(running) = self.running.get_mut(&op) {
                     running.add_caller(cx, caller, put.expires_at);
                 }
             }
-            Some(RequestStatus::Done { dot, answer }) => {
-                cx.event(Event::RequestRepeated { request });
-                match answer {
-                    Some(answer) => answer_caller(cx, caller, Ok(answer)),
-                    None => self.coordinate(cx, caller, put, Some(dot)),
-                }
+            Some(RequestStatus::Done { answer: Some(answer), .. }) => answer_caller(cx, caller, Ok(answer)),
+            Some(RequestStatus::Done { dot, answer: None } | RequestStatus::Tried(dot)) => {
+                self.coordinate(cx, caller, put, Some(dot));
             }
-            Some(RequestStatus::Tried(dot)) => self.coordinate(cx, caller, put, Some(dot)),
-            None => {
-                let earlier_dot = self.remote_dot(cx, &caller, &put);
-                if earlier_dot.is_some() {
-                    cx.event(Event::RequestRepeated { request });
-                }
-                self.coordinate(cx, caller, put, earlier_dot);
-            }
+            None => self.coordinate(cx, caller, put, None),
         }
     }
 
@@ -234,19 +229,13 @@ impl Puts {
             self.advance(cx, op);
             return Vec::new();
         }
-        let mut returned = Vec::new();
-        let error = if put.is_in_doubt() {
-            put.timeout()
-        } else {
-            // A peer that has forwarded the put asks the next node by itself.
-            let clients = put.callers.extract_if(.., |caller| matches!(caller, Caller::Client(_)));
-            returned.extend(clients);
-            ClientError::StorageFailed
-        };
-        put.respond(cx, &Err(error));
-        let request = put.request.clone();
-        self.finish(cx, op);
-        returned.into_iter().map(|caller| (caller, request.clone())).collect()
+        // A peer that has forwarded the put asks the next node by itself.
+        let is_in_doubt = put.is_in_doubt();
+        let clients =
+            put.callers.extract_if(.., |caller| !is_in_doubt && matches!(caller, Caller::Client(_)));
+        let returned = clients.map(|caller| (caller, put.request.clone())).collect();
+        self.refuse(cx, op, ClientError::StorageFailed);
+        returned
     }
 
     /// Handles a put that the local data type has refused. An earlier attempt or another coordinator may have executed
@@ -338,15 +327,10 @@ impl Puts {
     /// Stores the write again, together with a hint for `home`. The coordinator has no record for the hint any more: it
     /// was a fallback, and has handed the record over to the other homes in the meantime.
     pub fn on_record_missing(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
-        let put = self.running.get(&op);
-        match put.and_then(|put| Some((put, &put.new_state.as_ref()?.0))) {
-            Some((put, siblings)) => {
-                let merge =
-                    Update::Merge { siblings: siblings.clone(), owed: Some(home), policy: put.policy };
-                cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
-            }
-            None => self.on_hint_failed(cx, op, home),
-        }
+        let Some(put) = self.running.get(&op) else { return };
+        let Some((siblings, _)) = &put.new_state else { return self.on_hint_failed(cx, op, home) };
+        let merge = Update::Merge { siblings: siblings.clone(), owed: Some(home), policy: put.policy };
+        cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
     }
 
     /// Replaces the nodes that have not stored the write in time. If the local store has not even applied it, the
@@ -354,7 +338,7 @@ impl Puts {
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
         if cx.time() >= put.request.expires_at {
-            let error = put.tally.timeout_of_put();
+            let error = put.tally.timeout(QuorumKind::W, QuorumKind::Pw);
             put.respond(cx, &Err(error));
         }
         if put.new_state.is_none() {
@@ -368,10 +352,9 @@ impl Puts {
             cx.foreground_silence(node, sent_at);
             cx.record_missed_reply(node, sent_at);
             if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
-                put.slots
-                    .homes_waiting_for(node)
-                    .into_iter()
-                    .for_each(|home| put.slots.record_missing_hint(home));
+                for home in put.slots.homes_waiting_for(node) {
+                    put.slots.record_missing_hint(home);
+                }
                 continue;
             }
             put.replace_node(cx, op, node);

@@ -124,9 +124,10 @@ pub enum Role {
 
 /// The sets of homes in which a vote counts. While ownership moves, there are two sets, and a put needs a quorum in
 /// both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum HomeSet {
     /// The homes whose replies count for a get.
+    #[default]
     First,
     /// The other homes, while ownership moves.
     Second,
@@ -215,19 +216,9 @@ impl Tally {
         &self.by
     }
 
-    /// Returns the error for a get whose time is up.
-    pub fn timeout_of_get(&self) -> ClientError {
-        self.timeout(QuorumKind::R, QuorumKind::Pr)
-    }
-
-    /// Returns the error for a put whose time is up.
-    pub fn timeout_of_put(&self) -> ClientError {
-        self.timeout(QuorumKind::W, QuorumKind::Pw)
-    }
-
     /// Returns the error for a request whose time is up. If enough nodes have replied, but too few homes among them, more
     /// time would not have helped, so the error is not a timeout.
-    fn timeout(&self, total: QuorumKind, homes: QuorumKind) -> ClientError {
+    pub fn timeout(&self, total: QuorumKind, homes: QuorumKind) -> ClientError {
         let (quorum, needed, got) = self.missed(total, homes);
         if quorum == homes {
             ClientError::QuorumUnmet { quorum, needed, got }

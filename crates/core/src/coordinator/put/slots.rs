@@ -19,7 +19,7 @@ pub(super) struct Slots {
     hint_refusals: Vec<NodeId>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Slot {
     home: NodeId,
     /// The sets of homes that `home` belongs to.
@@ -66,17 +66,7 @@ impl Slots {
             } else {
                 home
             };
-            let sets = sets(placement, home);
-            chosen.slots.push(Slot {
-                home,
-                sets,
-                node,
-                omits_hint: false,
-                has_local_hint: false,
-                is_settled: false,
-                voter: None,
-                has_replied: false,
-            });
+            chosen.slots.push(Slot { home, sets: sets(placement, home), node, ..Slot::default() });
             chosen.nodes_asked.push((node, home));
         }
         (chosen, hint_home)
@@ -257,17 +247,11 @@ impl Slots {
 }
 
 fn sets(placement: &Placement, home: NodeId) -> HomeSet {
-    let first = placement.list.homes().contains(&home);
-    match &placement.joint {
-        None => HomeSet::First,
-        Some(joint) if joint.homes().contains(&home) => {
-            if first {
-                HomeSet::Both
-            } else {
-                HomeSet::Second
-            }
-        }
-        Some(_) => HomeSet::First,
+    let is_in_second = placement.joint.as_ref().is_some_and(|joint| joint.homes().contains(&home));
+    match (placement.list.homes().contains(&home), is_in_second) {
+        (_, false) => HomeSet::First,
+        (false, true) => HomeSet::Second,
+        (true, true) => HomeSet::Both,
     }
 }
 

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::datatype::{MergedValue, Mutation};
+use crate::datatype::MergedValue;
 use crate::flaw::Flaw;
 use crate::id::RequestId;
 use crate::time::WallTime;
@@ -37,7 +37,13 @@ impl Record {
             }
             WriteContent::Changed(mutation) => {
                 let held = MergedValue::of(&self.siblings, mutation.op.kind());
-                let dot = self.next_dot_for_change(&held, mutation, mint, continuous_since)?;
+                // If the record keeps a version of its own actor that the change does not replace, the new actor must
+                // start: a past cannot contain a later dot of an actor without containing the earlier ones.
+                let has_foreign = self.last_dot.is_some_and(|last| held.has_foreign(last.actor));
+                let empty = VersionVector::EMPTY;
+                let context = mutation.context.as_ref().map_or(&empty, |context| &context.0);
+                let dot =
+                    self.next_dot(context, mint, if has_foreign { u64::MAX } else { continuous_since })?;
                 let value = held.updated(mutation, dot, write.request).map_err(UpdateError::Mutation)?;
                 // The past contains exactly the versions that were merged. It does not contain the context of the
                 // client, which may know versions that have not arrived here yet.
@@ -111,22 +117,6 @@ impl Record {
         };
         let next = self.last_dot.filter(may_continue).and_then(Dot::next);
         next.or_else(|| Dot { actor: mint, counter: highest_known(mint) }.next()).ok_or(UpdateError::Spent)
-    }
-
-    /// Returns the next dot for a change to the data type `held`. If the record keeps a version of its own actor that
-    /// the change does not replace, the new actor `mint` must start: a past cannot contain a later dot of an actor
-    /// without containing the earlier ones.
-    fn next_dot_for_change(
-        &self,
-        held: &MergedValue,
-        mutation: &Mutation,
-        mint: Actor,
-        continuous_since: u64,
-    ) -> Result<Dot, UpdateError> {
-        let empty = VersionVector::EMPTY;
-        let context = mutation.context.as_ref().map_or(&empty, |context| &context.0);
-        let has_foreign = self.last_dot.is_some_and(|last| held.has_foreign(last.actor));
-        self.next_dot(context, mint, if has_foreign { u64::MAX } else { continuous_since })
     }
 
     /// Applies the planted bugs that affect the record and the write before the write is coordinated.
