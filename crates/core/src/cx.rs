@@ -53,8 +53,10 @@ pub(crate) struct Env {
     pub needs_recovery: bool,
     /// This is true if the store is an old copy. The node then ignores all inputs.
     pub is_outdated: bool,
-    /// The number of commits in the store. `None`: the driver has not reported it yet.
-    commits: Option<Commits>,
+    /// This tells how much the store holds now. Other nodes remember it. `None`: the driver has not reported it yet.
+    pub own_mark: Option<StoreMark>,
+    /// This tells how much the store held when this boot began.
+    pub mark_at_start: Option<StoreMark>,
     /// The store marks that other nodes have reported.
     pub marks: StoreMarks,
     /// The members that have confirmed since the start that they know of this boot.
@@ -66,12 +68,6 @@ pub(crate) struct Env {
     pub background: Background,
     next_op: u64,
     last_mint: u64,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Commits {
-    at_start: u64,
-    now: u64,
 }
 
 impl Env {
@@ -104,7 +100,8 @@ impl Env {
             replica_counts_changed: false,
             needs_recovery: false,
             is_outdated: false,
-            commits: None,
+            own_mark: None,
+            mark_at_start: None,
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
             started_at,
@@ -114,18 +111,7 @@ impl Env {
             last_mint,
         }
     }
-}
 
-/// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
-/// may have the same boot number. The random start keeps the actors of the two boots apart. In a version vector, the
-/// number takes seven bytes.
-pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
-    // Do not reuse the random numbers that `Env` draws from the same seed.
-    seed[31] ^= 1;
-    ChaCha8Rng::from_seed(seed).next_u64() >> 16
-}
-
-impl Env {
     /// Replaces the cluster's state by that of a new node, which can be merged with the state of any cluster. Only the
     /// reports of this node about itself remain.
     pub fn forget_assumed_founding(&mut self) {
@@ -158,26 +144,9 @@ impl Env {
         self.boot.number.max(last + 1)
     }
 
-    pub fn life(&self) -> u64 {
-        self.boot.life()
-    }
-
     pub fn set_commits(&mut self, commits: u64) {
-        self.commits.get_or_insert(Commits { at_start: commits, now: commits }).now = commits;
-    }
-
-    fn mark(&self, commits: u64) -> StoreMark {
-        StoreMark { store: self.boot.store, boot: self.boot.number, commits }
-    }
-
-    /// Returns how much the store holds now. Other nodes remember this.
-    pub fn own_mark(&self) -> Option<StoreMark> {
-        self.commits.map(|commits| self.mark(commits.now))
-    }
-
-    /// Returns how much the store held when this boot began.
-    pub fn mark_at_start(&self) -> Option<StoreMark> {
-        self.commits.map(|commits| self.mark(commits.at_start))
+        self.own_mark = Some(StoreMark { store: self.boot.store, boot: self.boot.number, commits });
+        self.mark_at_start = self.mark_at_start.or(self.own_mark);
     }
 
     /// Returns the oldest boot whose actors may continue to count. Until a majority of the members knows of this boot,
@@ -203,6 +172,15 @@ impl Env {
     pub fn is_unavailable(&self, node: NodeId) -> bool {
         self.liveness.is_suspected(node) || self.cluster.is_gone(node)
     }
+}
+
+/// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
+/// may have the same boot number. The random start keeps the actors of the two boots apart. In a version vector, the
+/// number takes seven bytes.
+pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
+    // Do not reuse the random numbers that `Env` draws from the same seed.
+    seed[31] ^= 1;
+    ChaCha8Rng::from_seed(seed).next_u64() >> 16
 }
 
 /// Returns the cluster state that a node assumes when it starts on a new disk.

@@ -73,7 +73,7 @@ impl Node {
         }
         let mut env = Env::new(config, boot, now.wall);
         let seed = env.split_seed();
-        let last_boot = LastBoot::new(env.number_among_members(), env.life());
+        let last_boot = LastBoot::new(env.number_among_members(), env.boot.life());
         let machines = Machines {
             gets: Gets::default(),
             puts: Puts::default(),
@@ -172,7 +172,7 @@ impl<'a> Status<'a> {
 
     /// Returns the identity of this boot. The driver sends it to peers.
     pub fn boot_id(&self) -> BootId {
-        BootId { store: self.node.env.boot.store, life: self.node.env.life() }
+        BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
     }
 
     /// Returns the oldest ring version that this node or one of its unanswered requests uses.

@@ -337,8 +337,7 @@ impl Gossip {
     /// continues, unless the other boot certainly runs and has the lower random ID. In that case, this node yields.
     fn on_occupied(&mut self, cx: &mut Cx, from: NodeId, BootConflict { by, is_proven }: BootConflict) {
         self.startup.note_rejection(cx.time(), from);
-        let is_mine = by.life == cx.env.life();
-        if self.is_ready() && is_proven && !is_mine && by.life < cx.env.life() {
+        if self.is_ready() && is_proven && by.life < cx.env.boot.life() {
             self.start_yielding(cx, cx.env.boot.number);
         }
     }
@@ -650,7 +649,7 @@ impl Gossip {
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let (digest, ready) = (cx.env.cluster_digest, self.is_ready());
         let is_lost = cx.env.cluster.members.get(&cx.me()).is_some_and(|member| member.lost.value);
-        let message = match cx.env.own_mark() {
+        let message = match cx.env.own_mark {
             Some(mine) => {
                 let (whole, yours) = (ready && !is_lost, cx.env.marks.of(node));
                 MembershipMessage::Greeting { digest, ready, whole, mine, yours }

@@ -200,14 +200,14 @@ impl StartupCheck {
 /// Checks whether the disk holds the remaining data of a damaged store: there is data, but no cluster state.
 pub(super) fn has_remaining_data(env: &Env) -> bool {
     let is_noticed = env.config.flaw != Some(Flaw::RemainsTakenForLatest);
-    let holds_data = env.mark_at_start().is_some_and(|mark| mark.commits > 0);
+    let holds_data = env.mark_at_start.is_some_and(|mark| mark.commits > 0);
     is_noticed && env.boot.cluster.is_none() && holds_data
 }
 
 /// Returns the boot in which this node's store held more than at the start of the current boot. `remembered` is what a
 /// peer remembers of the store. The function returns `None` if the store has lost nothing since.
 pub(super) fn boot_that_held_more(remembered: Option<StoreMark>, env: &Env) -> Option<u64> {
-    let (remembered, own) = (remembered?, env.mark_at_start()?);
+    let (remembered, own) = (remembered?, env.mark_at_start?);
     let is_noticed = env.config.flaw != Some(Flaw::CopyTakenForLatest);
     (is_noticed && remembered.lacks(&own)).then_some(remembered.boot)
 }
