@@ -135,6 +135,11 @@ impl Cluster {
         self.members.has_gone() && self.status(node).is_some_and(MemberStatus::is_gone)
     }
 
+    /// Checks whether `node` has reported that it has lost its disk, and still lacks data.
+    pub(super) fn is_lost(&self, node: NodeId) -> bool {
+        self.members.get(&node).is_some_and(|member| member.lost.value)
+    }
+
     /// Checks whether `home` has gone, but remains a home after the current ring change. Only the next change replaces it,
     /// so some partitions have fewer live homes until then.
     pub fn awaits_replacement(&self, home: NodeId) -> bool {
@@ -203,19 +208,15 @@ impl Cluster {
 
     /// Returns the nodes that must fetch each partition before `ring` can come into force.
     pub fn fetches(&self, ring: &Ring) -> Vec<(Partition, Vec<NodeId>)> {
-        self.fetching_nodes(ring).collect()
-    }
-
-    fn fetching_nodes(&self, ring: &Ring) -> impl Iterator<Item = (Partition, Vec<NodeId>)> {
         let counts = self.replica_counts();
         let partitions = (0..ring.partitions()).map(Partition);
-        partitions.map(move |partition| (partition, new_homes(ring, partition, &counts)))
+        partitions.map(|partition| (partition, new_homes(ring, partition, &counts))).collect()
     }
 
     /// Returns the number of transfers in the current ownership change, and the number of those that are done.
     pub fn transfers(&self) -> (usize, usize) {
         let (mut all, mut done) = (0, 0);
-        for (partition, nodes) in self.fetching_nodes(&self.ring) {
+        for (partition, nodes) in self.fetches(&self.ring) {
             for node in nodes {
                 all += 1;
                 done += usize::from(self.has_received(node, partition));
@@ -311,11 +312,7 @@ impl Cluster {
     }
 
     pub fn set_contact(&mut self, node: NodeId, contact: &Contact) {
-        self.members.update(node, |member| {
-            if member.contact.value != *contact {
-                member.contact.set(node, contact.clone());
-            }
-        });
+        self.members.update(node, |member| member.contact.set_if_different(node, contact.clone()));
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
     cx.out.push(Output::AdminReply(AdminReply { call, result }));
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Gossip {
     startup: StartupCheck,
     timer: Option<Instant>,
@@ -92,17 +92,7 @@ pub(crate) struct WorkInProgress {
 
 impl Gossip {
     pub fn new(now: Instant, boot: LastBoot) -> Self {
-        Self {
-            startup: StartupCheck::new(now),
-            timer: None,
-            has_news: false,
-            saved: SavedState::default(),
-            saving: None,
-            revision: 0,
-            unanswered_calls: Vec::new(),
-            boot,
-            is_closing: false,
-        }
+        Self { startup: StartupCheck::new(now), boot, ..Self::default() }
     }
 
     pub fn startup_state(&self) -> StartupState {
@@ -132,8 +122,7 @@ impl Gossip {
     pub fn start(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_some() {
             self.saved = SavedState::of(cx.env, self.revision);
-            let own = cx.env.cluster.members.get(&cx.me());
-            let is_lost = own.is_some_and(|member| member.lost.value);
+            let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
         }
         for (node, member) in cx.env.cluster.members.iter() {
@@ -252,19 +241,6 @@ impl Gossip {
         self.save(cx);
     }
 
-    fn answer_calls(&mut self, cx: &mut Cx, is_saved: bool) {
-        let saved = self.saved.revision;
-        for (call, plan, revision) in core::mem::take(&mut self.unanswered_calls) {
-            if revision <= saved {
-                admin_reply(cx, call, Ok(plan));
-            } else if is_saved {
-                self.unanswered_calls.push((call, plan, revision));
-            } else {
-                admin_reply(cx, call, Err(PlanError::NotKept));
-            }
-        }
-    }
-
     /// Reports to the other members that this node durably holds `partition`, as the ring on its disk demands.
     pub fn report_received(&mut self, cx: &mut Cx, partition: Partition) {
         let me = cx.me();
@@ -288,7 +264,7 @@ impl Gossip {
         match message {
             MembershipMessage::Digest { digest, ready } => {
                 // This message does not say whether the peer holds all its data. The cluster's state does.
-                let is_lost = cx.env.cluster.members.get(&from).is_some_and(|member| member.lost.value);
+                let is_lost = cx.env.cluster.is_lost(from);
                 self.on_digest(cx, from, digest, (ready, ready && !is_lost));
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
@@ -483,13 +459,7 @@ impl Gossip {
     /// Records whether this node has lost its disk and still lacks data. A restart must not forget this.
     fn set_lost(&mut self, cx: &mut Cx, is_lost: bool) {
         let me = cx.me();
-        self.change(cx, |cluster| {
-            cluster.members.update(me, |member| {
-                if member.lost.value != is_lost {
-                    member.lost.set(me, is_lost);
-                }
-            });
-        });
+        self.change(cx, |cluster| cluster.members.update(me, |own| own.lost.set_if_different(me, is_lost)));
     }
 
     /// Lets this node take part if it has heard from enough peers. `ready` is true if the peer that answered last takes
@@ -536,12 +506,8 @@ impl Gossip {
         } else if let Some(node) = self.random_peers(cx, 1).pop() {
             self.send_digest(cx, node);
         }
-        let own = cx.env.cluster.members.get(&cx.me());
-        if own.is_some_and(|member| member.lost.value)
-            && cx.env.recovering.is_empty()
-            && !cx.env.needs_recovery
-            && self.is_ready()
-        {
+        let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
+        if cx.env.cluster.is_lost(cx.me()) && has_recovered && self.is_ready() {
             self.set_lost(cx, false);
         }
         self.save(cx);
@@ -570,7 +536,12 @@ impl Gossip {
         {
             self.saved = state;
         }
-        self.answer_calls(cx, is_saved);
+        let saved = self.saved.revision;
+        let decided =
+            self.unanswered_calls.extract_if(.., |(_, _, revision)| *revision <= saved || !is_saved);
+        for (call, plan, revision) in decided {
+            admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
+        }
         if !self.unanswered_calls.is_empty() {
             self.save(cx);
         }
@@ -648,7 +619,7 @@ impl Gossip {
     /// what it remembers of the store of `node`.
     fn send_digest(&self, cx: &mut Cx, node: NodeId) {
         let (digest, ready) = (cx.env.cluster_digest, self.is_ready());
-        let is_lost = cx.env.cluster.members.get(&cx.me()).is_some_and(|member| member.lost.value);
+        let is_lost = cx.env.cluster.is_lost(cx.me());
         let message = match cx.env.own_mark {
             Some(mine) => {
                 let (whole, yours) = (ready && !is_lost, cx.env.marks.of(node));

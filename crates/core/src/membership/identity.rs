@@ -44,12 +44,8 @@ impl Cluster {
     pub(super) fn propose_id(&mut self, founder: NodeId, store: StoreId) {
         let seen = self.members.get(&founder).map(|own| own.progress.seen);
         if seen == Some(RingVersion::default()) && self.id().is_none() {
-            let id = ClusterId(xxh3_64(&store.0.to_le_bytes()));
-            self.metadata.entry(ENTRY_NAME.into()).or_default().merge(&new_entry(
-                PROPOSED_COUNT,
-                founder,
-                id,
-            ));
+            let proposal = new_entry(PROPOSED_COUNT, founder, ClusterId(xxh3_64(&store.0.to_le_bytes())));
+            self.metadata.entry(ENTRY_NAME.into()).or_default().merge(&proposal);
         }
     }
 

@@ -62,11 +62,8 @@ impl Cluster {
                 return Err(MetadataError::Name { bytes: name.len(), limit: METADATA_NAME_BYTES_MAX });
             }
             // Removing an entry that does not exist changes nothing, so the cluster does not have to remember it.
-            match after.get_mut(&name) {
-                Some(entry) if entry.value == value => {}
-                Some(entry) => entry.set(by, value),
-                None if value.is_none() => {}
-                None => after.entry(name).or_default().set(by, value),
+            if value.is_some() || after.contains_key(&name) {
+                after.entry(name).or_default().set_if_different(by, value);
             }
         }
         // After a network partition, the limits may be exceeded. Accept changes that do not add to that.

@@ -103,9 +103,7 @@ impl Cluster {
     }
 
     pub fn clear(&mut self, by: NodeId) {
-        if !self.staged.value.is_empty() {
-            self.staged.set(by, BTreeMap::new());
-        }
+        self.staged.set_if_different(by, BTreeMap::new());
     }
 
     /// Returns the effects that a commit would have now.
@@ -240,13 +238,10 @@ impl Cluster {
                 let share = self.members.get(&node).map(|member| member.share.value.clone());
                 self.set_share(*with, share.unwrap_or_default());
                 self.set_status(*with, MemberStatus::Member);
-                self.set_status(
-                    node,
-                    match departure {
-                        Departure::Alive => MemberStatus::Leaving,
-                        Departure::Dead => MemberStatus::Removed,
-                    },
-                );
+                match departure {
+                    Departure::Alive => self.set_status(node, MemberStatus::Leaving),
+                    Departure::Dead => self.set_status(node, MemberStatus::Removed),
+                }
             }
         }
     }

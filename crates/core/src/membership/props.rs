@@ -421,10 +421,8 @@ impl Cluster {
 
     /// Removes all properties of `bucket`, so that those of its type and the defaults of the nodes apply again.
     pub fn reset_props(&mut self, by: NodeId, bucket: &Bucket) {
-        if let Some(register) = self.props.get_mut(bucket)
-            && register.value != Props::default()
-        {
-            register.set(by, Props::default());
+        if let Some(register) = self.props.get_mut(bucket) {
+            register.set_if_different(by, Props::default());
         }
     }
 

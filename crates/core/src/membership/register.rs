@@ -24,6 +24,13 @@ impl<T: Clone + Ord> Register<T> {
         *self = Self { count: self.count.saturating_add(1), by, value };
     }
 
+    /// Writes `value`, unless the register has it already.
+    pub(super) fn set_if_different(&mut self, by: NodeId, value: T) {
+        if self.value != value {
+            self.set(by, value);
+        }
+    }
+
     /// Merges the register of another node. This operation is commutative, associative and idempotent.
     pub fn merge(&mut self, other: &Self) {
         if *other > *self {

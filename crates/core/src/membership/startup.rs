@@ -31,9 +31,10 @@ const ANSWER_VALID_INTERVALS: u32 = 5;
 /// remaining data.
 const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StartupState {
     /// The node has not heard from enough peers since its start.
+    #[default]
     Waiting,
     /// The disk is an old copy. The node waits until the other members can do without the data on it.
     Yielding,
@@ -42,7 +43,7 @@ pub(crate) enum StartupState {
 }
 
 /// The answers of peers since the start of this node. They decide whether the node takes part or has to start over.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct StartupCheck {
     pub state: StartupState,
     started_at: Instant,
@@ -55,9 +56,10 @@ pub(super) struct StartupCheck {
 }
 
 /// Tells how to treat the remaining data of a damaged store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RemainingData {
     /// There is no such data, or the node does not know yet that its store was damaged.
+    #[default]
     Unknown,
     /// The node puts the data aside once the others can do without it. It has waited for that `since` this time.
     Untrusted { since: Instant },
@@ -94,14 +96,7 @@ impl PeerData {
 
 impl StartupCheck {
     pub fn new(now: Instant) -> Self {
-        Self {
-            state: StartupState::Waiting,
-            started_at: now,
-            answers: BTreeMap::new(),
-            rejected_by: None,
-            seen_boot: 0,
-            remaining_data: RemainingData::Unknown,
-        }
+        Self { started_at: now, ..Self::default() }
     }
 
     pub fn note_answer(&mut self, now: Instant, from: NodeId, data: PeerData) {
@@ -141,12 +136,10 @@ impl StartupCheck {
     /// Notes that the disk is an old copy. `seen` is a boot of this store that peers have seen, and that this disk does
     /// not know or that held more.
     pub fn start_yielding(&mut self, seen: u64) {
-        if self.state != StartupState::Yielding {
-            self.state = StartupState::Yielding;
-            self.seen_boot = seen;
-            // Peers that have answered before may be yielding too by now.
-            self.answers.clear();
-        }
+        self.state = StartupState::Yielding;
+        self.seen_boot = seen;
+        // Peers that have answered before may be yielding too by now.
+        self.answers.clear();
     }
 
     /// Decides to use the remaining data of a damaged store, if the node has waited too long for the other members.

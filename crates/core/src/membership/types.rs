@@ -164,15 +164,10 @@ impl Cluster {
         let grows = after.others.bytes().saturating_sub(before.others.bytes());
         let of_buckets = self.props.values().map(|register| &register.value);
         let of_types = self.types.values().map(|bucket_type| &bucket_type.props.value);
-        if grows > 0 {
-            let all: usize = of_buckets.chain(of_types).map(|props| props.others.bytes()).sum();
-            if all + grows > OTHERS_BYTES_OF_ALL_MAX {
-                return Err(PropsError::Others {
-                    what: "bytes in all buckets and types",
-                    got: all + grows,
-                    limit: OTHERS_BYTES_OF_ALL_MAX,
-                });
-            }
+        let got = grows + of_buckets.chain(of_types).map(|props| props.others.bytes()).sum::<usize>();
+        if grows > 0 && got > OTHERS_BYTES_OF_ALL_MAX {
+            let what = "bytes in all buckets and types";
+            return Err(PropsError::Others { what, got, limit: OTHERS_BYTES_OF_ALL_MAX });
         }
         Ok(())
     }

@@ -48,13 +48,10 @@ impl UnknownProps {
     }
 
     /// Adds those properties of `before` that are not set here.
-    pub(super) fn over(mut self, before: &Self) -> Self {
-        for (name, value) in &before.0 {
-            if !self.0.contains_key(name) {
-                self.0.insert(name.clone(), value.clone());
-            }
-        }
-        self
+    pub(super) fn over(self, before: &Self) -> Self {
+        let mut all = before.clone();
+        all.0.extend(self.0);
+        all
     }
 }
 
