@@ -198,7 +198,11 @@ impl Swim {
         let timer = match timer {
             SwimTimer::AnnounceToDown => return self.announce_to_down(now, out),
             SwimTimer::PingSuspect { suspect, incarnation } => {
-                return self.ping_suspect(now, suspect, incarnation, out);
+                let suspicion = Member::new(suspect, incarnation, State::Suspect);
+                if self.foca.iter_members().any(|member| *member == suspicion) {
+                    self.run(now, out, |_, effects| effects.ping_suspect(suspect, incarnation));
+                }
+                return;
             }
             SwimTimer::Probe { token } => foca::Timer::ProbeRandomMember(token),
             SwimTimer::IndirectProbe { probed, token } => {
@@ -212,21 +216,8 @@ impl Swim {
         let _late = self.run(now, out, |foca, effects| foca.handle_timer(timer, effects));
     }
 
-    #[cfg(test)]
-    pub fn is_down(&self, node: NodeId) -> bool {
-        self.down.contains(&node)
-    }
-
     pub fn down(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.down.iter().copied()
-    }
-
-    #[cfg(test)]
-    pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.foca
-            .iter_members()
-            .filter(|member| member.state() == State::Suspect)
-            .map(|member| member.id().node)
     }
 
     pub fn ignored(&self) -> IgnoredSwimMessages {
@@ -264,19 +255,6 @@ impl Swim {
         let first_peers: Vec<NodeId> = around.copied().take(INDIRECT_PROBES.get()).collect();
         for node in first_peers {
             self.announce(now, node, out);
-        }
-    }
-
-    fn ping_suspect(
-        &mut self,
-        now: Instant,
-        id: Identity,
-        incarnation: Incarnation,
-        out: &mut Vec<SwimEffect>,
-    ) {
-        let suspect = Member::new(id, incarnation, State::Suspect);
-        if self.foca.iter_members().any(|member| *member == suspect) {
-            self.run(now, out, |_, effects| effects.ping_suspect(id, incarnation));
         }
     }
 

@@ -219,15 +219,16 @@ impl World {
     }
 
     pub fn is_suspected_by_any(&self, node: NodeId) -> bool {
-        self.running.values().any(|process| process.swim.suspected().any(|suspect| suspect == node))
+        let mut members = self.running.values().flat_map(|process| process.swim.foca.iter_members());
+        members.any(|member| member.id().node == node && member.state() == foca::State::Suspect)
     }
 
     pub fn is_down_for_any(&self, node: NodeId) -> bool {
-        self.running.values().any(|process| process.swim.is_down(node))
+        self.running.values().any(|process| process.swim.down.contains(&node))
     }
 
     pub fn is_down_for_all(&self, node: NodeId) -> bool {
-        self.running.iter().all(|(&by, process)| by == node || process.swim.is_down(node))
+        self.running.iter().all(|(&by, process)| by == node || process.swim.down.contains(&node))
     }
 
     pub fn all_are_alive(&self) -> bool {
