@@ -300,7 +300,7 @@ impl OpRun<'_> {
     fn change_flag(&mut self, flag: &mut Flag, op: FlagOp) {
         match (op, self.seen) {
             (FlagOp::Enable, _) => flag.0.replace(self.dot),
-            (FlagOp::Disable, None) => flag.0.clear(),
+            (FlagOp::Disable, None) => *flag = Flag::default(),
             (FlagOp::Disable, Some(seen)) => {
                 flag.remove_dots(seen);
                 self.defer(RemovalTarget::Flag);

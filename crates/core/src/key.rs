@@ -89,11 +89,8 @@ impl Key {
     }
 
     fn compare_names(&self, other: &Self) -> Ordering {
-        (self.bucket_type(), self.bucket(), self.key()).cmp(&(
-            other.bucket_type(),
-            other.bucket(),
-            other.key(),
-        ))
+        let own = (self.bucket_type(), self.bucket(), self.key());
+        own.cmp(&(other.bucket_type(), other.bucket(), other.key()))
     }
 }
 

@@ -33,10 +33,6 @@ impl DotSet {
         self.0.clear();
         self.0.push(dot);
     }
-
-    pub(super) fn clear(&mut self) {
-        self.0.clear();
-    }
 }
 
 impl FromIterator<Dot> for DotSet {

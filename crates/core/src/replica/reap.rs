@@ -94,7 +94,7 @@ struct Round {
     /// The members that have not replied yet. At first, this includes this node.
     unanswered: BTreeSet<NodeId>,
     /// The tombstones on which all members that have replied agree.
-    keys: BTreeMap<Key, Digest>,
+    keys: Vec<(Key, Digest)>,
     /// The minimum fence that the members must have in order to agree.
     fence: u64,
     /// The highest fence of the members that have replied.
@@ -116,7 +116,7 @@ impl Reaper {
     pub fn on_timer(&mut self, cx: &mut Cx) -> Option<u64> {
         Self::schedule_scan(cx);
         if let Some(round) = self.round.take_if(|round| round.deadline <= cx.time()) {
-            for key in round.keys.into_keys() {
+            for (key, _) in round.keys {
                 self.count_failed_round(key);
             }
         }
@@ -207,16 +207,14 @@ impl Reaper {
             return;
         };
         let members = Self::voters(cx);
-        let keys: BTreeMap<Key, Digest> =
+        let keys: Vec<(Key, Digest)> =
             batch.into_iter().map(|(key, candidate)| (key.clone(), candidate.digest)).collect();
-        let op = cx.next_op();
-        let asked: Vec<(Key, Digest)> = keys.iter().map(|(key, digest)| (key.clone(), *digest)).collect();
-        let me = cx.me();
+        let (op, me) = (cx.next_op(), cx.me());
         for member in members.iter().filter(|member| **member != me) {
-            cx.send(*member, Message::Reap(ReapMessage::Ask { op, keys: asked.clone(), fence }));
+            cx.send(*member, Message::Reap(ReapMessage::Ask { op, keys: keys.clone(), fence }));
         }
-        let names = StorageOp::Names { keys: keys.keys().cloned().collect() };
-        cx.storage(names, Waiter::ReapNames { op, keys: asked });
+        let names = StorageOp::Names { keys: keys.iter().map(|(key, _)| key.clone()).collect() };
+        cx.storage(names, Waiter::ReapNames { op, keys: keys.clone() });
         let ring = cx.env.cluster.ring.version();
         let deadline = cx.time() + cx.env.config.request_timeout;
         self.round =
@@ -238,16 +236,13 @@ impl Reaper {
             return None;
         }
         round.highest_fence = round.highest_fence.max(fence);
-        let (agreed, disputed) =
-            core::mem::take(&mut round.keys).into_iter().partition(|(key, _)| keys.contains(key));
-        round.keys = agreed;
+        let disputed = round.keys.extract_if(.., |(key, _)| !keys.contains(key)).collect();
         let has_quorum = |cx: &Cx, unanswered: usize| {
             let answered = cx.env.cluster.active().count() - unanswered;
             cx.has(Flaw::ReapOnQuorum) && answered >= usize::from(cx.env.config.n / 2 + 1)
         };
         let is_over = round.unanswered.is_empty() || has_quorum(cx, round.unanswered.len());
-        let disputed: BTreeMap<Key, Digest> = disputed;
-        self.remove_candidates(disputed.into_keys());
+        self.remove_candidates(disputed);
         if is_over { self.apply_agreement(cx) } else { None }
     }
 
@@ -258,7 +253,7 @@ impl Reaper {
             return None;
         };
         if round.ring != cx.env.cluster.ring.version() {
-            self.remove_candidates(round.keys.into_keys());
+            self.remove_candidates(round.keys);
             return None;
         }
         let mut drops: BTreeMap<NodeId, Vec<(Key, Digest)>> = BTreeMap::new();
@@ -301,8 +296,8 @@ impl Reaper {
     }
 
     /// Removes candidates. They start from the beginning when a scan finds them again.
-    fn remove_candidates(&mut self, keys: impl Iterator<Item = Key>) {
-        for key in keys {
+    fn remove_candidates(&mut self, keys: Vec<(Key, Digest)>) {
+        for (key, _) in keys {
             self.candidates.remove(&key);
         }
     }

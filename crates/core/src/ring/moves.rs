@@ -44,16 +44,12 @@ impl Moves {
     pub fn between(before: &[NodeId], after: &[NodeId]) -> Self {
         assert_eq!(before.len(), after.len(), "tables of different rings");
         let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
-        for (&from, &to) in before.iter().zip(after) {
+        let mut moves = Vec::new();
+        for (partition, (&from, &to)) in (0..).map(Partition).zip(before.iter().zip(after)) {
             counts.entry(from).or_default().0 += 1;
             counts.entry(to).or_default().1 += 1;
+            moves.extend((from != to).then_some(Move { partition, from, to }));
         }
-        let moves = (0..)
-            .map(Partition)
-            .zip(before.iter().zip(after))
-            .filter(|(_, (from, to))| from != to)
-            .map(|(partition, (&from, &to))| Move { partition, from, to })
-            .collect();
         let shares =
             counts.into_iter().map(|(node, (before, after))| Shares { node, before, after }).collect();
         Self { moves, shares }

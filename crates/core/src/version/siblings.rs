@@ -174,18 +174,15 @@ impl Siblings {
     /// Returns the highest counter of `actor` that this state knows, or 0 if it knows none. This includes the clocks
     /// of data types, which contain every dot that was merged, even if pasts are pruned.
     pub fn counter(&self, actor: Actor) -> u64 {
-        self.versions()
-            .iter()
-            .map(|version| {
-                let own = if version.dot.actor == actor { version.dot.counter } else { 0 };
-                let merged = match &version.value {
-                    Value::DataType(value) => value.clock().counter(actor),
-                    Value::Data(_) | Value::Tombstone => 0,
-                };
-                own.max(version.past.counter(actor)).max(merged)
-            })
-            .max()
-            .unwrap_or(0)
+        let highest = |version: &Version| {
+            let own = if version.dot.actor == actor { version.dot.counter } else { 0 };
+            let merged = match &version.value {
+                Value::DataType(value) => value.clock().counter(actor),
+                Value::Data(_) | Value::Tombstone => 0,
+            };
+            own.max(version.past.counter(actor)).max(merged)
+        };
+        self.versions().iter().map(highest).max().unwrap_or(0)
     }
 
     pub fn by_request(&self, request: RequestId) -> Option<&Version> {
