@@ -3,6 +3,9 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 
+use rand_chacha::ChaCha8Rng;
+use rand_core::{Rng, SeedableRng};
+
 use crate::background::{Admission, Background, ThrottleChange, surcharge};
 use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
 use crate::config::{Boot, Config};
@@ -16,7 +19,6 @@ use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
 use crate::replica::{HintTotals, ReplicaServer, Update};
 use crate::ring::{Partition, Placement, PreferenceList};
-use crate::rng::CoreRng;
 use crate::storage::{StorageOp, StorageRequest};
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Policy, Siblings};
@@ -51,24 +53,21 @@ pub(crate) struct Env {
     pub needs_recovery: bool,
     /// This is true if the store is an old copy. The node then ignores all inputs.
     pub is_outdated: bool,
-    /// The number of commits in the store. `None`: the driver has not reported it yet.
-    commits: Option<Commits>,
+    /// This tells how much the store holds now. Other nodes remember it. `None`: the driver has not reported it yet.
+    pub own_mark: Option<StoreMark>,
+    /// This tells how much the store held when this boot began.
+    pub mark_at_start: Option<StoreMark>,
     /// The store marks that other nodes have reported.
     pub marks: StoreMarks,
     /// The members that have confirmed since the start that they know of this boot.
     pub confirmed_by: BTreeSet<NodeId>,
     /// The wall clock at the start. Only planted bugs use it.
     started_at: WallTime,
-    rng: CoreRng,
+    /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
+    rng: ChaCha8Rng,
     pub background: Background,
     next_op: u64,
     last_mint: u64,
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Commits {
-    at_start: u64,
-    now: u64,
 }
 
 impl Env {
@@ -77,7 +76,7 @@ impl Env {
         boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
         // Operation ids start at a random 63-bit number, so that a late reply to an earlier boot does not match an
         // operation of this boot.
-        let mut rng = CoreRng::new(boot.seed);
+        let mut rng = ChaCha8Rng::from_seed(boot.seed);
         let next_op = rng.next_u64() >> 1;
         let cluster = boot.cluster.clone().unwrap_or_else(|| Arc::new(initial_cluster(&config)));
         let liveness = Liveness::new(config.node, cluster.remaining_nodes());
@@ -101,7 +100,8 @@ impl Env {
             replica_counts_changed: false,
             needs_recovery: false,
             is_outdated: false,
-            commits: None,
+            own_mark: None,
+            mark_at_start: None,
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
             started_at,
@@ -111,18 +111,7 @@ impl Env {
             last_mint,
         }
     }
-}
 
-/// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
-/// may have the same boot number. The random start keeps the actors of the two boots apart. In a version vector, the
-/// number takes seven bytes.
-pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
-    // Do not reuse the random numbers that `Env` draws from the same seed.
-    seed[31] ^= 1;
-    CoreRng::new(seed).next_u64() >> 16
-}
-
-impl Env {
     /// Replaces the cluster's state by that of a new node, which can be merged with the state of any cluster. Only the
     /// reports of this node about itself remain.
     pub fn forget_assumed_founding(&mut self) {
@@ -155,26 +144,9 @@ impl Env {
         self.boot.number.max(last + 1)
     }
 
-    pub fn life(&self) -> u64 {
-        self.boot.life()
-    }
-
     pub fn set_commits(&mut self, commits: u64) {
-        self.commits.get_or_insert(Commits { at_start: commits, now: commits }).now = commits;
-    }
-
-    fn mark(&self, commits: u64) -> StoreMark {
-        StoreMark { store: self.boot.store, boot: self.boot.number, commits }
-    }
-
-    /// Returns how much the store holds now. Other nodes remember this.
-    pub fn own_mark(&self) -> Option<StoreMark> {
-        self.commits.map(|commits| self.mark(commits.now))
-    }
-
-    /// Returns how much the store held when this boot began.
-    pub fn mark_at_start(&self) -> Option<StoreMark> {
-        self.commits.map(|commits| self.mark(commits.at_start))
+        self.own_mark = Some(StoreMark { store: self.boot.store, boot: self.boot.number, commits });
+        self.mark_at_start = self.mark_at_start.or(self.own_mark);
     }
 
     /// Returns the oldest boot whose actors may continue to count. Until a majority of the members knows of this boot,
@@ -200,6 +172,15 @@ impl Env {
     pub fn is_unavailable(&self, node: NodeId) -> bool {
         self.liveness.is_suspected(node) || self.cluster.is_gone(node)
     }
+}
+
+/// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
+/// may have the same boot number. The random start keeps the actors of the two boots apart. In a version vector, the
+/// number takes seven bytes.
+pub(crate) fn first_mint(mut seed: [u8; 32]) -> u64 {
+    // Do not reuse the random numbers that `Env` draws from the same seed.
+    seed[31] ^= 1;
+    ChaCha8Rng::from_seed(seed).next_u64() >> 16
 }
 
 /// Returns the cluster state that a node assumes when it starts on a new disk.
@@ -361,6 +342,12 @@ impl Cx<'_> {
 
     pub fn apply(&mut self, key: Key, update: Update, waiter: Waiter) {
         self.storage(StorageOp::Apply { key, update }, waiter);
+    }
+
+    /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if there is one.
+    pub fn merge(&mut self, key: Key, siblings: Siblings, hint_home: Option<NodeId>, waiter: Waiter) {
+        let (siblings, policy) = (self.received(siblings), self.policy(&key));
+        self.apply(key, Update::Merge { siblings, owed: hint_home, policy }, waiter);
     }
 
     pub fn storage_has_room(&self) -> bool {

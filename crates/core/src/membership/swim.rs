@@ -40,11 +40,12 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use foca::{Foca, Incarnation, Member, Message, NoCustomBroadcast, Notification, State, TimerToken};
+use rand_chacha::ChaCha8Rng;
+use rand_core::SeedableRng;
 
 use self::codec::{PACKET_BYTES_MAX, Packet, SwimCodec};
 use self::identity::Identity;
 use crate::id::NodeId;
-use crate::rng::CoreRng;
 use crate::time::Instant;
 
 /// k: the number of other nodes that are asked to probe a node that does not answer. This value and the next two are
@@ -127,7 +128,7 @@ pub(crate) struct Swim {
     me: NodeId,
     /// T': each node probes one other node per interval, and tries to reach one of the members that it considers down.
     interval: Duration,
-    foca: Foca<Identity, SwimCodec, CoreRng, NoCustomBroadcast>,
+    foca: Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>,
     members: BTreeSet<NodeId>,
     down: BTreeSet<NodeId>,
     /// The last down member to which this node has announced itself. The down members take turns.
@@ -144,7 +145,7 @@ impl Swim {
         Self {
             me,
             interval,
-            foca: Foca::new(identity, foca_config(interval, 1), CoreRng::new(seed), SwimCodec),
+            foca: Foca::new(identity, foca_config(interval, 1), ChaCha8Rng::from_seed(seed), SwimCodec),
             members: BTreeSet::new(),
             down: BTreeSet::new(),
             last_announced_to: me,
@@ -197,7 +198,11 @@ impl Swim {
         let timer = match timer {
             SwimTimer::AnnounceToDown => return self.announce_to_down(now, out),
             SwimTimer::PingSuspect { suspect, incarnation } => {
-                return self.ping_suspect(now, suspect, incarnation, out);
+                let suspicion = Member::new(suspect, incarnation, State::Suspect);
+                if self.foca.iter_members().any(|member| *member == suspicion) {
+                    self.run(now, out, |_, effects| effects.ping_suspect(suspect, incarnation));
+                }
+                return;
             }
             SwimTimer::Probe { token } => foca::Timer::ProbeRandomMember(token),
             SwimTimer::IndirectProbe { probed, token } => {
@@ -211,21 +216,8 @@ impl Swim {
         let _late = self.run(now, out, |foca, effects| foca.handle_timer(timer, effects));
     }
 
-    #[cfg(test)]
-    pub fn is_down(&self, node: NodeId) -> bool {
-        self.down.contains(&node)
-    }
-
     pub fn down(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.down.iter().copied()
-    }
-
-    #[cfg(test)]
-    pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.foca
-            .iter_members()
-            .filter(|member| member.state() == State::Suspect)
-            .map(|member| member.id().node)
     }
 
     pub fn ignored(&self) -> IgnoredSwimMessages {
@@ -237,7 +229,7 @@ impl Swim {
         &mut self,
         now: Instant,
         out: &mut Vec<SwimEffect>,
-        act: impl FnOnce(&mut Foca<Identity, SwimCodec, CoreRng, NoCustomBroadcast>, &mut Effects) -> R,
+        act: impl FnOnce(&mut Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>, &mut Effects) -> R,
     ) -> R {
         let mut effects = Effects {
             now,
@@ -263,19 +255,6 @@ impl Swim {
         let first_peers: Vec<NodeId> = around.copied().take(INDIRECT_PROBES.get()).collect();
         for node in first_peers {
             self.announce(now, node, out);
-        }
-    }
-
-    fn ping_suspect(
-        &mut self,
-        now: Instant,
-        id: Identity,
-        incarnation: Incarnation,
-        out: &mut Vec<SwimEffect>,
-    ) {
-        let suspect = Member::new(id, incarnation, State::Suspect);
-        if self.foca.iter_members().any(|member| *member == suspect) {
-            self.run(now, out, |_, effects| effects.ping_suspect(id, incarnation));
         }
     }
 

@@ -6,8 +6,7 @@ use alloc::sync::Arc;
 use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::boundary::{
-    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, Condition, InvalidRequest,
-    ReadOptions,
+    AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, InvalidRequest, ReadOptions,
 };
 use crate::coordinator::quorum::{GetNeeds, Needs};
 use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, answer_caller};
@@ -24,7 +23,7 @@ use crate::message::{
 };
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::{Reaper, ReplicaServer, Update, Write, WriteContent};
+use crate::replica::{Reaper, ReplicaServer, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::{Instant, WallTime};
 use crate::version::{Context, Policy, Siblings};
@@ -42,7 +41,7 @@ impl Machines {
 
     /// Lets the state machines react to changes that the last input has caused in other state machines.
     pub(super) fn follow_up(&mut self, cx: &mut Cx) {
-        if !self.postponed.is_empty() && self.gossip.startup_state() == StartupState::Ready {
+        if !self.postponed.is_empty() && self.gossip.is_ready() {
             for timer in core::mem::take(&mut self.postponed) {
                 self.on_timer(cx, timer);
             }
@@ -52,7 +51,7 @@ impl Machines {
         }
         if core::mem::take(&mut cx.env.members_changed) {
             self.failure_detector.on_members_changed(cx);
-            self.exchanges.on_members_changed(cx);
+            self.exchanges.schedule.on_members_changed(cx);
         }
         let counts_changed = core::mem::take(&mut cx.env.replica_counts_changed);
         if counts_changed && self.ring == cx.env.cluster.ring.version() {
@@ -67,8 +66,8 @@ impl Machines {
         }
         // A node may only report partitions for a ring version that is saved on its disk. A partition that no other
         // node holds can be complete before that, and is then reported later.
-        if self.exchanges.has_received() && cx.env.cluster.has_seen(cx.me(), self.ring) {
-            for partition in self.exchanges.take_received() {
+        if !self.exchanges.schedule.received.is_empty() && cx.env.cluster.has_seen(cx.me(), self.ring) {
+            for partition in core::mem::take(&mut self.exchanges.schedule.received) {
                 self.gossip.report_received(cx, partition);
             }
         }
@@ -137,7 +136,12 @@ impl Machines {
         let needs = Needs::of_write(&options, &props)?;
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at);
         Self::check_data_type(cx, &put)?;
-        self.start_put(cx, Caller::Client(call), options.condition, put)
+        let (caller, condition) = (Caller::Client(call), options.condition);
+        if condition.is_some() && !self.puts.knows(&put) {
+            return self.read_for_put(cx, ConditionalPut { caller, condition, put, is_done: false });
+        }
+        self.coordinate_or_forward(cx, caller, put);
+        Ok(())
     }
 
     /// Refuses a change of a data type in a bucket that drops siblings. A data type merges all siblings, so such a
@@ -149,23 +153,6 @@ impl Machines {
             }
             _ => Ok(()),
         }
-    }
-
-    fn start_put(
-        &mut self,
-        cx: &mut Cx,
-        caller: Caller,
-        condition: Option<Condition>,
-        put: PutRequest,
-    ) -> Result<(), ClientError> {
-        match condition {
-            Some(condition) if !self.puts.knows(&put) => {
-                let condition = Some(condition);
-                self.read_for_put(cx, ConditionalPut { caller, condition, put, is_done: false })?;
-            }
-            _ => self.coordinate_or_forward(cx, caller, put),
-        }
-        Ok(())
     }
 
     fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
@@ -202,31 +189,20 @@ impl Machines {
         Ok(())
     }
 
-    /// Applies a change again that the local data type has refused. If the get has failed, or has found nothing new, the
-    /// change is refused again.
-    fn repeat_refused_put(
-        &mut self,
-        cx: &mut Cx,
-        caller: Caller,
-        put: PutRequest,
-        read: Result<Answer, ClientError>,
-    ) {
-        // Only a whole state may be merged.
-        if let Ok(Answer { siblings, seen: None, .. }) = read
-            && !siblings.is_empty()
-        {
-            let (siblings, policy) = (cx.received(siblings), cx.policy(&put.key));
-            let update = Update::Merge { siblings, owed: None, policy };
-            cx.apply(put.key.clone(), update, Waiter::Ignored);
-        }
-        self.puts.start(cx, caller, put);
-    }
-
     /// Continues a put whose get has finished.
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else { return };
         let ConditionalPut { caller, condition, mut put, is_done } = *conditional;
-        let Some(condition) = condition else { return self.repeat_refused_put(cx, caller, put, result) };
+        let Some(condition) = condition else {
+            // The local data type has refused the change. If the get has failed, or has found nothing new, it refuses
+            // the change again. Only a whole state may be merged.
+            if let Ok(Answer { siblings, seen: None, .. }) = result
+                && !siblings.is_empty()
+            {
+                cx.merge(put.key.clone(), siblings, None, Waiter::Ignored);
+            }
+            return self.puts.start(cx, caller, put);
+        };
         let error = match result {
             Ok(_) if is_done => None,
             Ok(answer) => {
@@ -301,10 +277,6 @@ impl Machines {
         cx.end_suspicion(from);
         match message {
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
-            Message::Replica(message) if self.gossip.startup_state() != StartupState::Ready => {
-                ReplicaServer::refuse(cx, from, &message, self.reason_against_reads());
-                self.on_replica_answer(cx, from, message);
-            }
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
             Message::AntiEntropy(message) => match self.gossip.startup_state() {
@@ -323,11 +295,8 @@ impl Machines {
             Message::Liveness(LivenessMessage::Ping) => {
                 cx.send(from, Message::Liveness(LivenessMessage::Pong));
             }
-            Message::Reap(message) if self.gossip.startup_state() == StartupState::Ready => {
-                self.on_reap(cx, from, message);
-            }
-            Message::Reap(_) => {}
-            Message::Liveness(LivenessMessage::Pong) => {}
+            Message::Reap(message) if self.gossip.is_ready() => self.on_reap(cx, from, message),
+            Message::Reap(_) | Message::Liveness(LivenessMessage::Pong) => {}
             Message::Coverage(message) => self.on_coverage_message(cx, from, message),
         }
     }
@@ -342,7 +311,16 @@ impl Machines {
     }
 
     fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
+        let is_ready = self.gossip.is_ready();
         match message {
+            // This node may not know yet whether its disk is an old copy. Until then, its data must not count as a vote,
+            // and new data could be moved away with the old copy.
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } if !is_ready => {
+                ReplicaServer::read_reply(cx, from, op, Err(self.reason_against_reads()));
+            }
+            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_ready => {
+                ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
+            }
             ReplicaMessage::Read { op, key } => ReplicaServer::on_read(cx, from, op, key, None),
             ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
                 // Earlier releases do not have this setting, and take the message for a `Read`. Their recordings must give the
@@ -366,12 +344,6 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
-            answer => self.on_replica_answer(cx, from, answer),
-        }
-    }
-
-    fn on_replica_answer(&mut self, cx: &mut Cx, from: NodeId, answer: ReplicaMessage) {
-        match answer {
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
             ReplicaMessage::DigestReply { op, digest } => {
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);
@@ -382,10 +354,6 @@ impl Machines {
                 cx.env.marks.note(from, mark);
                 self.on_write_reply(cx, from, op, Ok(()));
             }
-            ReplicaMessage::Read { .. }
-            | ReplicaMessage::ReadDigest { .. }
-            | ReplicaMessage::Write { .. }
-            | ReplicaMessage::Confirm { .. } => {}
         }
     }
 
@@ -416,14 +384,9 @@ impl Machines {
 
     fn on_anti_entropy(&mut self, cx: &mut Cx, from: NodeId, message: AntiEntropyMessage) {
         match message {
-            AntiEntropyMessage::Compare { op, partition, nodes } => {
-                ExchangeServer::on_compare(cx, from, op, partition, nodes);
-            }
             AntiEntropyMessage::Differ { op, nodes } => self.exchanges.on_differ(cx, from, op, &nodes),
-            AntiEntropyMessage::Keys { op, partition, leaves, keys } => {
-                ExchangeServer::on_keys(cx, from, op, partition, leaves, keys);
-            }
             AntiEntropyMessage::KeysDiffer { op, keys } => self.exchanges.on_keys_differ(cx, from, op, keys),
+            question => ExchangeServer::on_question(cx, from, question),
         }
     }
 
@@ -516,16 +479,6 @@ impl Machines {
         [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
     }
 
-    fn work_in_progress(&self, cx: &Cx) -> WorkInProgress {
-        WorkInProgress {
-            oldest_ring: self.oldest_ring(),
-            is_forwarding: self.forwards.running() > 0,
-            is_drained: self.handoff.is_idle()
-                && cx.env.hint_totals.totals().is_empty()
-                && cx.env.pending_storage.in_flight() == 0,
-        }
-    }
-
     pub(super) fn on_timeout(&mut self, cx: &mut Cx) {
         while let Some(timer) = cx.env.deadlines.pop_due(cx.now.monotonic) {
             self.on_timer(cx, timer);
@@ -540,7 +493,7 @@ impl Machines {
             | Timer::Reap
             | Timer::ReapMore
             | Timer::Rebuild
-                if self.gossip.startup_state() != StartupState::Ready =>
+                if !self.gossip.is_ready() =>
             {
                 self.postponed.push(timer);
             }
@@ -573,11 +526,14 @@ impl Machines {
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => {
-                if self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty() {
-                    cx.env.may_lack_hints = false;
-                }
-                let work_in_progress = self.work_in_progress(cx);
-                self.gossip.on_timer(cx, work_in_progress);
+                let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
+                cx.env.may_lack_hints &= !has_handed_over;
+                let work = WorkInProgress {
+                    oldest_ring: self.oldest_ring(),
+                    is_forwarding: self.forwards.running() > 0,
+                    is_drained: has_handed_over && cx.env.pending_storage.in_flight() == 0,
+                };
+                self.gossip.on_timer(cx, work);
                 self.serve_waiting_clients(cx);
             }
             Timer::Probe => membership::on_probe_timer(cx),

@@ -97,37 +97,18 @@ impl ReplicaServer {
         if hint_home.is_some_and(|home| !cx.may_store_hint(home, &key)) {
             return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
-        let update =
-            Update::Merge { siblings: cx.received(siblings), owed: hint_home, policy: cx.policy(&key) };
-        cx.apply(key, update, Waiter::Write { from, op });
+        cx.merge(key, siblings, hint_home, Waiter::Write { from, op });
     }
 
     /// Acknowledges a write. Call this only when the state is durable.
     pub fn on_write_durable(cx: &mut Cx, from: NodeId, op: OpId) {
-        match cx.env.own_mark() {
+        match cx.env.own_mark {
             Some(mark) => cx.send(from, Message::Replica(ReplicaMessage::Held { op, mark })),
             None => Self::write_reply(cx, from, op, Ok(())),
         }
     }
 
-    /// Rejects a request while this node does not know yet whether its disk is an old copy. Until then, its data must
-    /// not count as a vote, and new data could be moved away with the old copy. Reads get the reply `unreadable`.
-    pub fn refuse(cx: &mut Cx, from: NodeId, request: &ReplicaMessage, unreadable: ReplicaError) {
-        match *request {
-            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } => {
-                Self::read_reply(cx, from, op, Err(unreadable));
-            }
-            ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } => {
-                Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
-            }
-            ReplicaMessage::ReadReply { .. }
-            | ReplicaMessage::DigestReply { .. }
-            | ReplicaMessage::WriteReply { .. }
-            | ReplicaMessage::Held { .. } => {}
-        }
-    }
-
-    fn read_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
+    pub fn read_reply(cx: &mut Cx, to: NodeId, op: OpId, result: Result<Siblings, ReplicaError>) {
         cx.send(to, Message::Replica(ReplicaMessage::ReadReply { op, result }));
     }
 
