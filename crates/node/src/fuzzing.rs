@@ -85,12 +85,10 @@ pub fn http(bytes: &[u8]) {
                 }
             }
         }
-        Call::Props(props) if props.verb() == PropsVerb::Set => drop(props.props(body)),
+        Call::Props(props) if props.verb == PropsVerb::Set => drop(props.props(body)),
         Call::Props(_) => {}
         Call::List(list) => drop(list.listing()),
-        Call::Index(index) => {
-            drop((index.listing(), index.term_regex().map(crate::listing::regex)));
-        }
+        Call::Index(index) => drop(index.term_regex.as_deref().map(crate::listing::regex)),
     }
 }
 
@@ -125,7 +123,7 @@ pub fn pb(bytes: &[u8]) {
             Request::Del(request) => drop(pb::Delete::new(&request, &defaults)),
             Request::DtUpdate(request) => drop(pb::DtUpdate::new(*request, &defaults)),
             Request::DtFetch(request) => drop(pb::DtFetch::new(&request, &defaults)),
-            Request::Index(request) => drop(pb::Index::new(&request).map(|index| index.listing())),
+            Request::Index(request) => drop(pb::Index::new(&request)),
             Request::ListKeys(request) => drop(pb::list_keys(&request)),
             Request::ListBuckets(request) => drop(pb::list_buckets(&request)),
             _ => {}

@@ -268,29 +268,29 @@ impl ClientApi {
     }
 
     async fn get(&self, id: RequestId, get: &Get) -> Response {
-        get.render(&self.execute(id, get.key(), get.op(), get.timeout()).await)
+        get.render(&self.execute(id, &get.key, get.op(), get.timeout).await)
     }
 
     async fn put(&self, id: RequestId, put: &Put, body: Bytes) -> Result<Response, RequestFailure> {
         let key = put.key(id)?;
         if let Some(read) = put.read_op()
             && let Some(response) =
-                put.check_preconditions(id, &self.execute(id, &key, read, put.timeout()).await)
+                put.check_preconditions(id, &self.execute(id, &key, read, put.timeout).await)
         {
             return Ok(response);
         }
-        Ok(put.render(&key, &self.execute(id, &key, put.op(body), put.timeout()).await))
+        Ok(put.render(&key, &self.execute(id, &key, put.op(body), put.timeout).await))
     }
 
     async fn delete(&self, id: RequestId, delete: &Delete) -> Result<Response, RequestFailure> {
         let context = match delete.context() {
             Some(context) => context.clone(),
             None => {
-                let read = self.execute(id, delete.key(), delete.read_op(), delete.timeout()).await;
+                let read = self.execute(id, &delete.key, delete.read_op(), delete.timeout).await;
                 delete.context_from_read(id, &read)?
             }
         };
-        let result = self.execute(id, delete.key(), delete.write_op(context), delete.timeout()).await;
+        let result = self.execute(id, &delete.key, delete.write_op(context), delete.timeout).await;
         Ok(delete.render(&result))
     }
 }

@@ -100,7 +100,7 @@ impl Replay {
         match request {
             Request::Get(request) => {
                 let get = Get::new(&request, &DEFAULTS)?;
-                Ok(framed(&get.answer(self.run(get.key(), get.op()))?))
+                Ok(framed(&get.answer(self.run(&get.key, get.op()))?))
             }
             Request::Put(request) => {
                 let put = Put::new(*request, &DEFAULTS)?;
@@ -110,9 +110,9 @@ impl Replay {
             Request::Del(request) => {
                 if let Some(delete) = Delete::new(&request, &DEFAULTS)?
                     && let Some(context) =
-                        delete.context_from_read(self.run(delete.key(), delete.read_op()))?
+                        delete.context_from_read(self.run(&delete.key, delete.read_op()))?
                 {
-                    self.run(delete.key(), delete.write_op(context))?;
+                    self.run(&delete.key, delete.write_op(context))?;
                 }
                 Ok(Frame { code: code::DEL_RESP, body: Bytes::new() })
             }

@@ -26,9 +26,9 @@ impl ClientApi {
         let bytes = body.as_ref().map_or_else(Bytes::new, |body| body.bytes.clone());
         let op = call.op(&admitted, &bytes)?;
         let result = if call.is_change() && call.shows_value() {
-            self.change_and_read(id, &key, op, call.timeout()).await
+            self.change_and_read(id, &key, op, call.timeout).await
         } else {
-            self.execute(id, &key, op, call.timeout()).await
+            self.execute(id, &key, op, call.timeout).await
         };
         Ok(call.render(&admitted, &key, &result))
     }

@@ -19,12 +19,12 @@ impl ClientApi {
         list: List,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        if list.form() == ResponseForm::Nothing {
+        if list.form == ResponseForm::Nothing {
             return Ok(list.nothing().into());
         }
-        let props = match list.props() {
+        let props = match &list.props {
             Some(call) => {
-                let props = self.props_of(call.owner()).await;
+                let props = self.props_of(&call.owner).await;
                 props.map_err(|refused| call.failed(status_of(&refused), &refused.message))?
             }
             None => None,
@@ -34,7 +34,7 @@ impl ClientApi {
         };
         let mut parts =
             ListingParts::begin(self, reauthorization, list.listing(), None).await.map_err(failed)?;
-        if list.form() != ResponseForm::Stream {
+        if list.form != ResponseForm::Stream {
             let all = parts.collect(failed, too_long).await?;
             return Ok(list.whole(list.all(props.as_ref(), all.iter())).into());
         }
@@ -57,14 +57,16 @@ impl ClientApi {
         index: Index,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        let matches = index.term_regex().map(regex).transpose().map_err(|why| index.bad_regex(&why))?;
-        if index.is_head() {
+        let matches = index.term_regex.as_deref().map(regex);
+        let matches = matches.transpose().map_err(|why| index.bad_regex(&why))?;
+        if index.is_head {
             return Ok(index.whole(&[]).into());
         }
         let failed = |error: CoverageError| RequestFailure::from(index.failed(&error));
-        let mut parts =
-            ListingParts::begin(self, reauthorization, index.listing(), matches).await.map_err(failed)?;
-        if !index.is_streamed() {
+        let mut parts = ListingParts::begin(self, reauthorization, index.listing.clone(), matches)
+            .await
+            .map_err(failed)?;
+        if !index.is_streamed {
             let all = parts.collect(failed, too_long).await?;
             return Ok(index.whole(&all).into());
         }

@@ -17,7 +17,7 @@ impl ClientApi {
         call: &BucketProps,
         body: &mut RequestBody,
     ) -> Result<Response, RequestFailure> {
-        let result = match (call.verb(), call.owner()) {
+        let result = match (call.verb, &call.owner) {
             (PropsVerb::Show, owner) => {
                 let props = self.props_of(owner).await;
                 return Ok(match props {

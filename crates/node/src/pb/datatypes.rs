@@ -11,27 +11,26 @@ use crate::client_api::{ClientApi, new_request_id};
 
 pub(super) async fn fetch(api: &ClientApi, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
     let fetch = DtFetch::new(request, &api.defaults)?;
-    let kind = kind_of(fetch.bucket(), effective_props(api, fetch.bucket()).await?.as_ref())?;
-    fetch.answer(kind, api.execute(new_request_id(), fetch.key(), fetch.op(), fetch.timeout()).await)
+    let kind = kind_of(&fetch.bucket, effective_props(api, &fetch.bucket).await?.as_ref())?;
+    fetch.answer(kind, api.execute(new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await)
 }
 
 pub(super) async fn update(api: &ClientApi, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
     let id = request_id_or_new(request.request_id.as_ref())?;
-    let returns_value = request.return_body == Some(true);
     let update = DtUpdate::new(request, &api.defaults)?;
     let limit = api.bodies.body_bytes_max;
     if update.value_bytes() > limit as u64 {
         return Err(Refusal::ValueTooLarge { limit });
     }
-    let effective_props = effective_props(api, update.bucket()).await?;
-    let kind = kind_of(update.bucket(), effective_props.as_ref())?;
+    let effective_props = effective_props(api, &update.bucket).await?;
+    let kind = kind_of(&update.bucket, effective_props.as_ref())?;
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
     let key = update.key(id)?;
     let op = update.op(kind, &effective_props)?;
-    let result = if returns_value {
-        api.change_and_read(id, &key, op, update.timeout()).await
+    let result = if update.returns_value {
+        api.change_and_read(id, &key, op, update.timeout).await
     } else {
-        api.execute(id, &key, op, update.timeout()).await
+        api.execute(id, &key, op, update.timeout).await
     };
     update.answer(&key, result)
 }
@@ -41,9 +40,9 @@ pub(super) async fn get_counter(
     request: &RpbCounterGetReq,
 ) -> Result<RpbCounterGetResp, Refusal> {
     let counter = LegacyCounter::get(request, &api.defaults)?;
-    let effective_props = effective_props(api, counter.bucket()).await?.ok_or(Refusal::NoDataType)?;
+    let effective_props = effective_props(api, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
-    counter.answer_get(api.execute(new_request_id(), counter.key(), op, None).await)
+    counter.answer_get(api.execute(new_request_id(), &counter.key, op, None).await)
 }
 
 pub(super) async fn update_counter(
@@ -52,12 +51,12 @@ pub(super) async fn update_counter(
 ) -> Result<RpbCounterUpdateResp, Refusal> {
     let id = request_id_or_new(request.request_id.as_ref())?;
     let counter = LegacyCounter::update(request, &api.defaults)?;
-    let effective_props = effective_props(api, counter.bucket()).await?.ok_or(Refusal::NoDataType)?;
+    let effective_props = effective_props(api, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
-    counter.answer_update(if request.returnvalue == Some(true) {
-        api.change_and_read(id, counter.key(), op, None).await
+    counter.answer_update(if counter.returns_value {
+        api.change_and_read(id, &counter.key, op, None).await
     } else {
-        api.execute(id, counter.key(), op, None).await
+        api.execute(id, &counter.key, op, None).await
     })
 }
 

@@ -80,13 +80,12 @@ pub(super) async fn index(
     out: &mut ResponseWriter<'_>,
 ) -> Result<(), RequestFailure> {
     let index = Index::new(request)?;
-    let matches = index.term_regex().map(regex).transpose().map_err(|why| index.bad_regex(&why))?;
-    let listing = index.listing();
-    let query = listing.query.clone();
-    let failed = |error| listing_refusal(&query, &error);
+    let matches = index.term_regex.as_deref().map(regex).transpose().map_err(|why| index.bad_regex(&why))?;
+    let (listing, query) = (index.listing.clone(), &index.listing.query);
+    let failed = |error| listing_refusal(query, &error);
     let mut parts = ListingParts::begin(api, reauthorization, listing, matches).await.map_err(failed)?;
-    if !index.is_streamed() && !index.has_bodies() {
-        let all = collect(&mut parts, &query).await?;
+    if !index.is_streamed && !index.has_bodies {
+        let all = collect(&mut parts, query).await?;
         let continuation = index.continuation(all.len(), all.last());
         return Ok(out.send(&RpbIndexResp { continuation, ..index.found(&all) }).await?);
     }
@@ -95,7 +94,7 @@ pub(super) async fn index(
         let entries = part.map_err(failed)?;
         count += entries.len();
         last = entries.last().cloned().or(last);
-        if index.has_bodies() {
+        if index.has_bodies {
             send_bodies(api, &mut parts, &index, &entries, out).await?;
         } else if !entries.is_empty() {
             out.send(&index.found(&entries)).await?;
@@ -103,7 +102,7 @@ pub(super) async fn index(
         flush_unless_interrupted(out).await?;
     }
     let (continuation, done) = (index.continuation(count, last.as_ref()), Some(true));
-    if index.has_bodies() {
+    if index.has_bodies {
         let end = RpbIndexBodyResp { continuation, done, ..index.bodies(Vec::new()) };
         return Ok(out.send(&end).await?);
     }

@@ -12,7 +12,7 @@ use crate::server::NodeRequest;
 
 pub(super) async fn get(api: &ClientApi, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
     let get = Get::new(request, &api.defaults)?;
-    get.answer(api.execute(new_request_id(), get.key(), get.op(), get.timeout()).await)
+    get.answer(api.execute(new_request_id(), &get.key, get.op(), get.timeout).await)
 }
 
 pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
@@ -23,22 +23,22 @@ pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutRes
         return Err(Refusal::ValueTooLarge { limit });
     }
     let key = put.key(id)?;
-    let result = api.execute(id, &key, put.op(), put.timeout()).await;
+    let result = api.execute(id, &key, put.op(), put.timeout).await;
     put.answer(&key, result)
 }
 
 pub(super) async fn delete(api: &ClientApi, request: &RpbDelReq) -> Result<(), Refusal> {
     let Some(delete) = Delete::new(request, &api.defaults)? else { return Ok(()) };
     let id = request_id_or_new(request.request_id.as_ref())?;
-    let context = match delete.context() {
+    let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            let read = api.execute(id, delete.key(), delete.read_op(), delete.timeout()).await;
+            let read = api.execute(id, &delete.key, delete.read_op(), delete.timeout).await;
             delete.context_from_read(read)?
         }
     };
     if let Some(context) = context {
-        api.execute(id, delete.key(), delete.write_op(context), delete.timeout()).await?;
+        api.execute(id, &delete.key, delete.write_op(context), delete.timeout).await?;
     }
     Ok(())
 }

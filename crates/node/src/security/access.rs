@@ -32,16 +32,16 @@ impl Access {
     pub fn of_http(call: &Call) -> Self {
         match call {
             Call::Ping | Call::Resources(_) => Self::to(Action::GetNodeInfo),
-            Call::Get(get) => Self::to_bucket(Action::ReadObject, Bucket::of(get.key())),
+            Call::Get(get) => Self::to_bucket(Action::ReadObject, Bucket::of(&get.key)),
             Call::Put(put) => {
                 let action =
-                    if put.shows_object() { Action::WriteAndReadObject } else { Action::WriteObject };
+                    if put.returns_object { Action::WriteAndReadObject } else { Action::WriteObject };
                 // If the client has not chosen a key, the bucket is known all the same. If the key is too long, the
                 // request fails later.
                 let scope = put.key(RequestId(0)).map_or(Scope::Any, |key| Scope::Bucket(Bucket::of(&key)));
                 Self { action, scope }
             }
-            Call::Delete(delete) => Self::to_bucket(Action::DeleteObject, Bucket::of(delete.key())),
+            Call::Delete(delete) => Self::to_bucket(Action::DeleteObject, Bucket::of(&delete.key)),
             Call::DataType(call) => {
                 let action = match (call.is_change(), call.shows_value()) {
                     (false, _) => Action::ReadDataType,
@@ -51,22 +51,22 @@ impl Access {
                 Self::to_bucket(action, call.bucket())
             }
             Call::Props(props) => {
-                let shows = props.verb() == PropsVerb::Show;
-                match props.owner().clone() {
+                let shows = props.verb == PropsVerb::Show;
+                match props.owner.clone() {
                     Owner::Bucket(bucket) if shows => Self::to_bucket(Action::ShowBucket, bucket),
                     Owner::Bucket(bucket) => Self::to_bucket(Action::ChangeBucket, bucket),
                     Owner::Type(name) if shows => Self::to_type(Action::ShowBucketType, name),
                     Owner::Type(name) => Self::to_type(Action::ChangeBucketType, name),
                 }
             }
-            Call::List(list) => match list.target().clone() {
-                ListTarget::Keys(bucket) if list.props().is_some() => {
+            Call::List(list) => match list.target.clone() {
+                ListTarget::Keys(bucket) if list.props.is_some() => {
                     Self::to_bucket(Action::ListKeysAndShowBucket, bucket)
                 }
                 ListTarget::Keys(bucket) => Self::to_bucket(Action::ListKeys, bucket),
                 ListTarget::Buckets(bucket_type) => Self::to_type(Action::ListBuckets, bucket_type),
             },
-            Call::Index(index) => Self::to_bucket(Action::QueryIndex, index.bucket().clone()),
+            Call::Index(index) => Self::to_bucket(Action::QueryIndex, index.bucket.clone()),
         }
     }
 

@@ -32,7 +32,7 @@ pub struct DataType {
     api: Api,
     verb: Verb,
     includes_context: bool,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,10 +149,6 @@ impl DataType {
             })?,
         };
         Ok(ClientOp::Update { op, context, options })
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn render(

@@ -21,11 +21,11 @@ use super::route::BucketPath;
 /// the existing versions.
 #[derive(Clone, Debug)]
 pub struct Delete {
-    key: Key,
+    pub key: Key,
     context: Option<Context>,
     read: ReadOptions,
     write: WriteOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     preconditions: Preconditions,
 }
 
@@ -51,10 +51,6 @@ impl Delete {
             timeout: query.timeout()?,
             preconditions: Preconditions::for_delete(&head.headers),
         })
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
     }
 
     /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the
@@ -94,10 +90,6 @@ impl Delete {
 
     pub fn write_op(&self, context: Context) -> ClientOp {
         ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {

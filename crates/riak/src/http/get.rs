@@ -22,9 +22,9 @@ use crate::vtag;
 
 #[derive(Clone, Debug)]
 pub struct Get {
-    key: Key,
+    pub key: Key,
     op: ClientOp,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     vtag: Option<String>,
     accept: AcceptHeader,
     encodings: AcceptHeader,
@@ -54,16 +54,8 @@ impl Get {
         })
     }
 
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self) -> ClientOp {
         self.op.clone()
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {

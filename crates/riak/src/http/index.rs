@@ -1,7 +1,5 @@
 //! Queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Listing};
 use cartwheel_core::membership::Bucket;
@@ -18,15 +16,15 @@ use crate::index::{self, IndexRequest, Kind, QueryError, TermSelector};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Index {
-    bucket: Bucket,
+    pub bucket: Bucket,
     index_request: IndexRequest,
     returns_terms: bool,
-    is_streamed: bool,
-    is_head: bool,
-    max_results: Option<u32>,
-    after: Option<Entry>,
-    timeout: Option<Duration>,
-    term_regex: Option<String>,
+    pub is_streamed: bool,
+    pub is_head: bool,
+    pub listing: Listing,
+    /// The pattern that terms must match. Riak uses the PCRE syntax; Cartwheel does not support look-around and
+    /// back references.
+    pub term_regex: Option<String>,
 }
 
 impl Index {
@@ -50,36 +48,20 @@ impl Index {
                 "Can not use term regular expressions on integer queries".to_owned(),
             ));
         }
-        let index = Self {
-            bucket,
-            returns_terms: flag(&query, "return_terms")? && index_request.has_terms,
-            index_request,
-            is_streamed: flag(&query, "stream")?,
-            is_head: head.method == Method::HEAD,
-            max_results: max_results(&query)?,
-            after: query
-                .text("continuation")
-                // In a query string, `+` stands for a space. A client may have sent the continuation without
-                // percent-encoding it.
-                .map(|it| index::decode_continuation(it.replace(' ', "+").as_bytes()))
-                .transpose()
-                .map_err(to_refusal)?,
+        let returns_terms = flag(&query, "return_terms")? && index_request.has_terms;
+        let is_streamed = flag(&query, "stream")?;
+        // In a query string, `+` stands for a space. A client may have sent the continuation without percent-encoding it.
+        let after = query.text("continuation").map(|it| it.replace(' ', "+").into_bytes());
+        let listing = Listing {
+            query: index_request.query.clone(),
+            limit: max_results(&query)?,
+            after: after.as_deref().map(index::decode_continuation).transpose().map_err(to_refusal)?,
             timeout: query.timeout_unless_zero()?,
-            term_regex,
         };
         // This parameter has no effect, but an invalid value is refused.
         flag(&query, "pagination_sort")?;
-        Ok(index)
-    }
-
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
-    /// Returns the pattern that terms must match. Riak uses the PCRE syntax; Cartwheel does not support look-around and
-    /// back references.
-    pub fn term_regex(&self) -> Option<&str> {
-        self.term_regex.as_deref()
+        let is_head = head.method == Method::HEAD;
+        Ok(Self { bucket, index_request, returns_terms, is_streamed, is_head, listing, term_regex })
     }
 
     pub fn bad_regex(&self, why: &str) -> Refusal {
@@ -87,22 +69,9 @@ impl Index {
         Refusal::TermRegex(format!("Invalid term regular expression {text:?} : {why}"))
     }
 
-    pub fn is_streamed(&self) -> bool {
-        self.is_streamed
-    }
-
-    pub fn is_head(&self) -> bool {
-        self.is_head
-    }
-
-    pub fn listing(&self) -> Listing {
-        let query = self.index_request.query.clone();
-        Listing { query, after: self.after.clone(), limit: self.max_results, timeout: self.timeout }
-    }
-
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
     pub fn continuation(&self, entries: usize, last: Option<&Entry>) -> Option<String> {
-        let is_full = self.max_results.is_some_and(|max| entries >= max as usize);
+        let is_full = self.listing.limit.is_some_and(|max| entries >= max as usize);
         last.filter(|_| is_full).map(index::continuation)
     }
 
@@ -243,7 +212,7 @@ mod tests {
         assert!(continuation.contains('+'), "{continuation}");
         for text in [continuation.replace('+', "%2B"), continuation] {
             let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}")).expect("understood");
-            assert_eq!(next.listing().after.as_ref(), Some(&last), "{text}");
+            assert_eq!(next.listing.after.as_ref(), Some(&last), "{text}");
         }
     }
 

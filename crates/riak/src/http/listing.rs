@@ -42,11 +42,12 @@ pub enum ResponseForm {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct List {
-    target: ListTarget,
-    form: ResponseForm,
+    pub target: ListTarget,
+    pub form: ResponseForm,
     timeout: Option<Duration>,
-    /// The response also contains the properties of the bucket, if this is set.
-    props: Option<BucketProps>,
+    /// The response also contains the properties of the bucket, if this is set. [`all`](Self::all) and
+    /// [`opening`](Self::opening) then need the result of this request.
+    pub props: Option<BucketProps>,
 }
 
 impl List {
@@ -69,19 +70,6 @@ impl List {
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
         });
         Ok(Self { target, form, timeout: timeout.transpose()?, props })
-    }
-
-    pub fn target(&self) -> &ListTarget {
-        &self.target
-    }
-
-    /// Returns the request for the properties that [`all`](Self::all) or [`opening`](Self::opening) need.
-    pub fn props(&self) -> Option<&BucketProps> {
-        self.props.as_ref()
-    }
-
-    pub fn form(&self) -> ResponseForm {
-        self.form
     }
 
     pub fn listing(&self) -> Listing {
@@ -177,12 +165,12 @@ mod tests {
     fn the_path_and_the_query_determine_the_listing() {
         let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("understood");
         let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b/c".to_vec() };
-        assert_eq!((keys.target(), keys.form()), (&ListTarget::Keys(bucket), ResponseForm::Stream));
+        assert_eq!((&keys.target, keys.form), (&ListTarget::Keys(bucket), ResponseForm::Stream));
         assert_eq!(keys.listing().timeout, Some(Duration::from_millis(5)));
         let buckets = list("/buckets?buckets=true").expect("understood");
-        assert_eq!(buckets.target(), &ListTarget::Buckets(b"default".to_vec()));
-        assert_eq!(buckets.form(), ResponseForm::Whole);
-        assert_eq!(list("/buckets/b/keys").expect("understood").form(), ResponseForm::Nothing);
+        assert_eq!(&buckets.target, &ListTarget::Buckets(b"default".to_vec()));
+        assert_eq!(buckets.form, ResponseForm::Whole);
+        assert_eq!(list("/buckets/b/keys").expect("understood").form, ResponseForm::Nothing);
         assert_eq!(list("/buckets/b/keys?keys=true&timeout=x"), Err(Refusal::Timeout("x".to_owned())));
         let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("understood");
         assert_eq!(expired.listing().timeout, Some(Duration::ZERO));
@@ -193,8 +181,8 @@ mod tests {
         let keys = list("/buckets/b/keys?keys=stream").expect("understood");
         assert_eq!(list("/riak/b?keys=stream&props=false"), Ok(keys.clone()));
         let with_props = list("/riak/b?keys=stream").expect("understood");
-        assert_eq!((with_props.target(), with_props.form()), (keys.target(), ResponseForm::Stream));
-        assert!(with_props.props().is_some());
+        assert_eq!((&with_props.target, with_props.form), (&keys.target, ResponseForm::Stream));
+        assert!(with_props.props.is_some());
         assert_eq!(list("/riak?buckets=true"), list("/buckets?buckets=true"));
         assert_eq!(list("/riak/b?props=false"), Err(Refusal::NoSuchPage), "neither keys nor properties");
     }

@@ -14,8 +14,8 @@ use crate::props::{self, Owner, OwnerProps, PropertyError};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketProps {
-    owner: Owner,
-    verb: PropsVerb,
+    pub owner: Owner,
+    pub verb: PropsVerb,
     defaults: Defaults,
 }
 
@@ -38,14 +38,6 @@ impl BucketProps {
             return Err(Refusal::NotJson);
         }
         Ok(Self { owner, verb, defaults: *defaults })
-    }
-
-    pub fn owner(&self) -> &Owner {
-        &self.owner
-    }
-
-    pub fn verb(&self) -> PropsVerb {
-        self.verb
     }
 
     /// Parses the body, a JSON object with `props`.

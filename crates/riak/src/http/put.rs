@@ -33,8 +33,8 @@ pub struct Put {
     /// The options of the read that checks the preconditions.
     read: ReadOptions,
     options: WriteOptions,
-    timeout: Option<Duration>,
-    returns_object: bool,
+    pub timeout: Option<Duration>,
+    pub returns_object: bool,
     accept: AcceptHeader,
     raw_content_type: Bytes,
     preconditions: Preconditions,
@@ -87,10 +87,6 @@ impl Put {
         }
     }
 
-    pub fn shows_object(&self) -> bool {
-        self.returns_object
-    }
-
     /// Returns the read that is needed to check the preconditions, if there are any.
     pub fn read_op(&self) -> Option<ClientOp> {
         (!self.preconditions.is_empty()).then(|| ClientOp::Get(self.read))
@@ -116,10 +112,6 @@ impl Put {
     pub fn op(&self, body: Bytes) -> ClientOp {
         let value = Content { value: body, ..self.content.clone() }.to_value();
         ClientOp::Put { context: self.context.clone(), value, options: self.options.clone() }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn render(&self, key: &Key, result: &Result<Answer, ClientError>) -> Response {

@@ -51,10 +51,10 @@ fn non_zero(value: Option<u32>) -> Option<u32> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DtFetch {
-    bucket: Bucket,
-    key: Key,
+    pub bucket: Bucket,
+    pub key: Key,
     options: ReadOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     wants_context: bool,
 }
 
@@ -78,20 +78,8 @@ impl DtFetch {
         })
     }
 
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self) -> ClientOp {
         ClientOp::Get(self.options)
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn answer(&self, kind: Kind, result: Result<Answer, ClientError>) -> Result<DtFetchResp, Refusal> {
@@ -108,14 +96,14 @@ impl DtFetch {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DtUpdate {
-    bucket: Bucket,
+    pub bucket: Bucket,
     /// `None`: the node generates the key.
     key: Option<Key>,
     op: Op,
     context: Option<Context>,
     options: WriteOptions,
-    timeout: Option<Duration>,
-    returns_value: bool,
+    pub timeout: Option<Duration>,
+    pub returns_value: bool,
     wants_context: bool,
 }
 
@@ -145,10 +133,6 @@ impl DtUpdate {
         })
     }
 
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
     pub fn value_bytes(&self) -> u64 {
         self.op.value_bytes()
     }
@@ -175,10 +159,6 @@ impl DtUpdate {
         Ok(ClientOp::Update { op, context: self.context.clone(), options: self.options.clone() })
     }
 
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
-    }
-
     pub fn answer(&self, key: &Key, result: Result<Answer, ClientError>) -> Result<DtUpdateResp, Refusal> {
         let answer = result?;
         let kind = self.op.kind();
@@ -199,10 +179,10 @@ impl DtUpdate {
 /// A request to read or change one of Riak's older counters. They are in buckets of the default type that keep siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyCounter {
-    bucket: Bucket,
-    key: Key,
+    pub bucket: Bucket,
+    pub key: Key,
     op: ClientOp,
-    returns_value: bool,
+    pub returns_value: bool,
 }
 
 impl LegacyCounter {
@@ -234,14 +214,6 @@ impl LegacyCounter {
 
     fn new(bucket: &[u8], key: &[u8], op: ClientOp, returns_value: bool) -> Result<Self, Refusal> {
         Ok(Self { bucket: bucket_of(None, bucket), key: key_of(None, bucket, key)?, op, returns_value })
-    }
-
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
     }
 
     pub fn op(&self, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
@@ -293,7 +265,7 @@ mod tests {
             ..DtUpdateReq::default()
         };
         let update = DtUpdate::new(request, &defaults).expect("an update");
-        assert_eq!(update.timeout(), None);
+        assert_eq!(update.timeout, None);
         assert_eq!(update.options, WriteOptions { sloppy: true, ..WriteOptions::default() });
 
         let request = RpbCounterUpdateReq {

@@ -16,11 +16,12 @@ use crate::http::Defaults;
 /// A request to delete a key. If the client sends no context, the node has to read the key first, as for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
-    key: Key,
-    context: Option<Context>,
+    pub key: Key,
+    /// `None`: the node has to read the key first.
+    pub context: Option<Context>,
     read: ReadOptions,
     write: WriteOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 impl Delete {
@@ -58,15 +59,6 @@ impl Delete {
         }))
     }
 
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
-    /// Returns `None` if the node has to read the key first.
-    pub fn context(&self) -> Option<&Context> {
-        self.context.as_ref()
-    }
-
     pub fn read_op(&self) -> ClientOp {
         ClientOp::Get(self.read)
     }
@@ -80,9 +72,5 @@ impl Delete {
 
     pub fn write_op(&self, context: Context) -> ClientOp {
         ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 }

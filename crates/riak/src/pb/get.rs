@@ -16,9 +16,9 @@ use crate::http::Defaults;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Get {
-    key: Key,
+    pub key: Key,
     options: ReadOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     known_context: Option<Context>,
     extent: Extent,
     wants_deleted_vclock: bool,
@@ -47,16 +47,8 @@ impl Get {
         })
     }
 
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self) -> ClientOp {
         ClientOp::Get(self.options)
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn answer(&self, result: Result<Answer, ClientError>) -> Result<RpbGetResp, Refusal> {

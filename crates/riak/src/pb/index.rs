@@ -20,11 +20,11 @@ use crate::index::{self, IndexRequest, Kind, TermSelector};
 pub struct Index {
     bucket: Bucket,
     index_request: IndexRequest,
-    listing: Listing,
+    pub listing: Listing,
     returns_terms: bool,
-    is_streamed: bool,
-    has_bodies: bool,
-    term_regex: Option<String>,
+    pub is_streamed: bool,
+    pub has_bodies: bool,
+    pub term_regex: Option<String>,
 }
 
 impl Index {
@@ -65,25 +65,9 @@ impl Index {
         })
     }
 
-    pub fn listing(&self) -> Listing {
-        self.listing.clone()
-    }
-
-    pub fn term_regex(&self) -> Option<&str> {
-        self.term_regex.as_deref()
-    }
-
     pub fn bad_regex(&self, why: &str) -> Refusal {
         let text = self.term_regex.as_deref().unwrap_or_default();
         Refusal::Other(format!("Invalid term regular expression {text:?} : {why}"))
-    }
-
-    pub fn is_streamed(&self) -> bool {
-        self.is_streamed
-    }
-
-    pub fn has_bodies(&self) -> bool {
-        self.has_bodies
     }
 
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
@@ -175,7 +159,7 @@ mod tests {
         assert_eq!(found.results, [Pair::new(b"-2", b"k")]);
         let continuation = index.continuation(1, Some(&entry)).expect("the page is full");
         let next = RpbIndexReq { continuation: Some(continuation), ..paged };
-        assert_eq!(Index::new(&next).expect("understood").listing().after, Some(entry));
+        assert_eq!(Index::new(&next).expect("understood").listing.after, Some(entry));
     }
 
     #[test]
@@ -191,6 +175,6 @@ mod tests {
         let eq = RpbIndexReq { qtype: IndexQueryType::Eq.into(), ..request("f_bin", "1", "2") };
         assert_eq!(refusal_text(&eq), "Invalid equality query undefined");
         let zero_timeout = RpbIndexReq { timeout: Some(0), ..request("f_bin", "1", "2") };
-        assert_eq!(Index::new(&zero_timeout).map(|index| index.listing().timeout), Ok(None));
+        assert_eq!(Index::new(&zero_timeout).map(|index| index.listing.timeout), Ok(None));
     }
 }

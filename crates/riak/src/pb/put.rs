@@ -26,7 +26,7 @@ pub struct Put {
     context: Context,
     content: Content,
     options: WriteOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     /// The parts of the object that the response contains. `None`: the response does not contain the object.
     response_extent: Option<Extent>,
 }
@@ -71,10 +71,6 @@ impl Put {
         }
     }
 
-    pub fn bucket(&self) -> &cartwheel_core::membership::Bucket {
-        &self.bucket
-    }
-
     /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
@@ -93,10 +89,6 @@ impl Put {
             value: self.content.to_value(),
             options: self.options.clone(),
         }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn answer(&self, key: &Key, result: Result<Answer, ClientError>) -> Result<RpbPutResp, Refusal> {

@@ -56,7 +56,7 @@ impl InMemoryNode {
         match Call::parse(head, &Defaults { n: 3 }) {
             Ok(Call::Ping) => pong(),
             Ok(Call::Resources(resources)) => resources.render(),
-            Ok(Call::Get(get)) => get.render(&self.run(get.key(), get.op())),
+            Ok(Call::Get(get)) => get.render(&self.run(&get.key, get.op())),
             Ok(Call::Put(put)) => {
                 let key = put.key(RequestId(u128::from(self.writes))).expect("short names");
                 if let Some(read) = put.read_op()
@@ -74,24 +74,24 @@ impl InMemoryNode {
                 let context = match delete.context() {
                     Some(context) => context.clone(),
                     None => {
-                        let read = self.run(delete.key(), delete.read_op());
+                        let read = self.run(&delete.key, delete.read_op());
                         match delete.context_from_read(self.next_request(), &read) {
                             Ok(context) => context,
                             Err(response) => return *response,
                         }
                     }
                 };
-                delete.render(&self.run(delete.key(), delete.write_op(context)))
+                delete.render(&self.run(&delete.key, delete.write_op(context)))
             }
             Ok(Call::List(list)) => match self.run_listing(list.listing()) {
-                _ if list.form() == ResponseForm::Nothing => list.nothing(),
+                _ if list.form == ResponseForm::Nothing => list.nothing(),
                 Ok(entries) => {
-                    let props = list.props().and_then(|props| self.effective_props(props.owner()));
+                    let props = list.props.as_ref().and_then(|props| self.effective_props(&props.owner));
                     list.whole(list.all(props.as_ref(), entries.iter()))
                 }
                 Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
             },
-            Ok(Call::Index(index)) => match self.run_listing(index.listing()) {
+            Ok(Call::Index(index)) => match self.run_listing(index.listing.clone()) {
                 Ok(entries) => index.whole(&entries),
                 Err(error) => index.failed(&error),
             },
@@ -117,15 +117,15 @@ impl InMemoryNode {
     }
 
     fn props(&mut self, call: &BucketProps, body: &str) -> Response {
-        let set = match call.verb() {
-            PropsVerb::Show => return call.render(self.effective_props(call.owner()).as_ref()),
+        let set = match call.verb {
+            PropsVerb::Show => return call.render(self.effective_props(&call.owner).as_ref()),
             PropsVerb::Set => match call.props(body.as_bytes()) {
                 Ok(props) => props,
                 Err(refusal) => return Call::refuse(&refusal),
             },
             PropsVerb::Reset => Props::default(),
         };
-        let changed = match (call.verb(), call.owner()) {
+        let changed = match (call.verb, &call.owner) {
             (PropsVerb::Reset, owner) => {
                 self.reset(owner);
                 Ok(())
