@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
-use cartwheel_riak::http::{Call, Delete, Get, Put, Refusal, Response, pong, request_id};
+use cartwheel_riak::http::{Call, Delete, Get, Put, Refusal, Response, pong, refused, request_id};
 use http::Request;
 use http::request::Parts;
 use hyper::body::Incoming;
@@ -72,7 +72,7 @@ impl From<Response> for RequestFailure {
 
 impl From<Refusal> for RequestFailure {
     fn from(refusal: Refusal) -> Self {
-        Call::refuse(&refusal).into()
+        refused(&refusal).into()
     }
 }
 
@@ -204,7 +204,7 @@ impl ClientApi {
     /// Returns the response to a client without permission. The exact reason only appears in the log.
     fn deny(&self, origin: &Origin, Denial { refusal, reason }: &Denial) -> Response {
         self.log_refusal(origin, reason);
-        Call::refuse(refusal)
+        refused(refusal)
     }
 
     /// Handles the request of a client that has proven its identity. `caller` is the client, and where its request

@@ -15,7 +15,6 @@ use super::put::Put;
 use super::query::Query;
 use super::refusal::Refusal;
 use super::resources::Resources;
-use super::response::{self, Response};
 use super::route::Route;
 use crate::props::Owner;
 
@@ -23,6 +22,13 @@ use crate::props::Owner;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     pub n: u8,
+}
+
+/// The head of a request, with its parsed query string.
+pub(super) struct Head<'a> {
+    pub method: &'a Method,
+    pub headers: &'a HeaderMap,
+    pub query: Query<'a>,
 }
 
 /// A parsed request. Puts, and changes of data types and properties, need the body.
@@ -44,62 +50,51 @@ impl Call {
     pub fn parse(head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
         let route = Route::parse(head.uri.path())?;
         route.check_method(&head.method)?;
-        Ok(match (route, &head.method) {
+        let query = Query::parse(head.uri.query(), defaults);
+        let head = &Head { method: &head.method, headers: &head.headers, query };
+        Ok(match (route, head.method) {
             (Route::Ping, _) => Self::Ping,
-            (Route::Root, _) => Self::Resources(Resources::parse(head)?),
+            (Route::Root, _) => Self::Resources(Resources::parse(head.headers)?),
             (Route::OldBucket(path) | Route::Bucket(path), &Method::POST) => {
-                Self::Put(Box::new(Put::parse(path, None, head, defaults)?))
+                Self::Put(Box::new(Put::parse(path, None, head)?))
             }
             (Route::OldBucket(path), &Method::PUT) | (Route::Props(path), _) => {
-                Self::Props(BucketProps::parse(Owner::Bucket(path.bucket), head, defaults)?)
+                Self::Props(BucketProps::parse(Owner::Bucket(path.bucket), head)?)
             }
-            (Route::OldBucket(path), _) => Self::show_old_bucket(path.bucket, head, defaults)?,
-            (Route::Bucket(path), _) => {
-                Self::List(List::parse(ListTarget::Keys(path.bucket), None, head, defaults)?)
-            }
+            (Route::OldBucket(path), _) => Self::show_old_bucket(path.bucket, head)?,
+            (Route::Bucket(path), _) => Self::List(List::parse(ListTarget::Keys(path.bucket), None, head)?),
             (Route::Buckets(bucket_type), _) => {
-                Self::List(List::parse(ListTarget::Buckets(bucket_type), None, head, defaults)?)
+                Self::List(List::parse(ListTarget::Buckets(bucket_type), None, head)?)
             }
             (Route::Index(path, field, values), _) => {
-                Self::Index(Box::new(Index::parse(path.bucket, &field, values, head, defaults)?))
+                Self::Index(Box::new(Index::parse(path.bucket, &field, values, head)?))
             }
-            (Route::TypeProps(name), _) => {
-                Self::Props(BucketProps::parse(Owner::Type(name), head, defaults)?)
-            }
-            (Route::DataType(path, key), _) => {
-                Self::DataType(DataType::parse(path, key, Api::Typed, head, defaults)?)
-            }
+            (Route::TypeProps(name), _) => Self::Props(BucketProps::parse(Owner::Type(name), head)?),
+            (Route::DataType(path, key), _) => Self::DataType(DataType::parse(path, key, Api::Typed, head)?),
             (Route::Counter(path, key), _) => {
-                Self::DataType(DataType::parse(path, Some(key), Api::Counter, head, defaults)?)
+                Self::DataType(DataType::parse(path, Some(key), Api::Counter, head)?)
             }
             (Route::Object(path, key), &Method::PUT | &Method::POST) => {
-                Self::Put(Box::new(Put::parse(path, Some(key), head, defaults)?))
+                Self::Put(Box::new(Put::parse(path, Some(key), head)?))
             }
-            (Route::Object(path, key), &Method::DELETE) => {
-                Self::Delete(Delete::parse(&path, &key, head, defaults)?)
-            }
-            (Route::Object(path, key), _) => Self::Get(Get::parse(&path, &key, head, defaults)?),
+            (Route::Object(path, key), &Method::DELETE) => Self::Delete(Delete::parse(&path, &key, head)?),
+            (Route::Object(path, key), _) => Self::Get(Get::parse(&path, &key, head)?),
         })
     }
 
     /// Parses a read of a bucket by its older path. The response contains the properties, the keys, or both.
-    fn show_old_bucket(bucket: Bucket, head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
-        let props = match query.text("props") {
+    fn show_old_bucket(bucket: Bucket, head: &Head) -> Result<Self, Refusal> {
+        let props = match head.query.text("props") {
             Some("false") => None,
-            _ => Some(BucketProps::parse(Owner::Bucket(bucket.clone()), head, defaults)?),
+            _ => Some(BucketProps::parse(Owner::Bucket(bucket.clone()), head)?),
         };
-        match (query.text("keys"), props) {
+        match (head.query.text("keys"), props) {
             (Some("true" | "stream"), props) => {
-                Ok(Self::List(List::parse(ListTarget::Keys(bucket), props, head, defaults)?))
+                Ok(Self::List(List::parse(ListTarget::Keys(bucket), props, head)?))
             }
             (_, Some(props)) => Ok(Self::Props(props)),
             (_, None) => Err(Refusal::NoSuchPage),
         }
-    }
-
-    pub fn refuse(refusal: &Refusal) -> Response {
-        response::refused(refusal)
     }
 }
 

@@ -12,12 +12,10 @@ use cartwheel_core::membership::{Bucket, EffectiveProps};
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
-use http::request::Parts;
 use http::{Method, StatusCode};
 
-use super::call::Defaults;
+use super::call::Head;
 use super::fields::is_json;
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, set, with};
 use super::route::{BucketPath, quote};
@@ -60,26 +58,24 @@ impl DataType {
         path: BucketPath,
         key: Option<Vec<u8>>,
         api: Api,
-        head: &Parts,
-        defaults: &Defaults,
+        head: &Head,
     ) -> Result<Self, Refusal> {
         let is_change = head.method == Method::POST;
-        if api == Api::Typed && is_change && !is_json(&head.headers) {
+        if api == Api::Typed && is_change && !is_json(head.headers) {
             return Err(Refusal::NotAcceptable);
         }
         let key = key.map(|key| path.key(&key)).transpose()?;
-        let query = Query::parse(head.uri.query(), defaults);
         let returns_value = match api {
-            Api::Typed => query.switch("returnbody")?.unwrap_or(false),
-            Api::Counter => query.is_true("returnvalue"),
+            Api::Typed => head.query.switch("returnbody")?.unwrap_or(false),
+            Api::Counter => head.query.is_true("returnvalue"),
         };
-        let includes_context = query.switch("include_context")?.unwrap_or(true);
+        let includes_context = head.query.switch("include_context")?.unwrap_or(true);
         let verb = if is_change {
-            Verb::Change { options: query.write_options()?, returns_value }
+            Verb::Change { options: head.query.write_options()?, returns_value }
         } else {
-            Verb::Read(query.read_options()?)
+            Verb::Read(head.query.read_options()?)
         };
-        Ok(Self { timeout: query.timeout_unless_zero()?, path, key, api, verb, includes_context })
+        Ok(Self { timeout: head.query.timeout_unless_zero()?, path, key, api, verb, includes_context })
     }
 
     pub fn bucket(&self) -> Bucket {

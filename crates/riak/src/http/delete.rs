@@ -7,12 +7,10 @@ use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
-use http::request::Parts;
 
-use super::call::Defaults;
+use super::call::Head;
 use super::condition::Preconditions;
 use super::fields;
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use super::route::BucketPath;
@@ -30,26 +28,20 @@ pub struct Delete {
 }
 
 impl Delete {
-    pub(super) fn parse(
-        path: &BucketPath,
-        key: &[u8],
-        head: &Parts,
-        defaults: &Defaults,
-    ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
+    pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         let header = "X-Riak-If-Not-Modified";
         if head.headers.contains_key(header) {
             return Err(Refusal::Condition { header });
         }
-        let (key, context) = (path.key(key)?, fields::context(&head.headers, fields::VCLOCK)?);
-        let (read, write) = query.delete_options()?;
+        let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
+        let (read, write) = head.query.delete_options()?;
         Ok(Self {
             key,
             context,
             read,
             write,
-            timeout: query.timeout()?,
-            preconditions: Preconditions::for_delete(&head.headers),
+            timeout: head.query.timeout()?,
+            preconditions: Preconditions::for_delete(head.headers),
         })
     }
 

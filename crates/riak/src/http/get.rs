@@ -5,14 +5,12 @@ use std::time::{Duration, SystemTime};
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use http::StatusCode;
-use http::request::Parts;
 
 use super::accept::AcceptHeader;
-use super::call::Defaults;
+use super::call::Head;
 use super::condition::{CachedCopy, FailedPrecondition, Preconditions};
 use super::link::PathForm;
 use super::object::{self, RenderedVersion};
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response};
 use super::route::BucketPath;
@@ -34,22 +32,16 @@ pub struct Get {
 }
 
 impl Get {
-    pub(super) fn parse(
-        path: &BucketPath,
-        key: &[u8],
-        head: &Parts,
-        defaults: &Defaults,
-    ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
+    pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         Ok(Self {
             key: path.key(key)?,
-            op: ClientOp::Get(query.read_options()?),
-            timeout: query.timeout()?,
-            vtag: query.text("vtag").map(str::to_owned),
-            accept: AcceptHeader::media_types(&head.headers),
-            encodings: AcceptHeader::encodings(&head.headers),
-            cached_copy: CachedCopy::parse(&head.headers),
-            preconditions: Preconditions::for_read(&head.headers),
+            op: ClientOp::Get(head.query.read_options()?),
+            timeout: head.query.timeout()?,
+            vtag: head.query.text("vtag").map(str::to_owned),
+            accept: AcceptHeader::media_types(head.headers),
+            encodings: AcceptHeader::encodings(head.headers),
+            cached_copy: CachedCopy::parse(head.headers),
+            preconditions: Preconditions::for_read(head.headers),
             form: path.form,
         })
     }

@@ -4,11 +4,10 @@ use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Listing};
 use cartwheel_core::membership::Bucket;
 use http::header::CONTENT_TYPE;
-use http::request::Parts;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 
-use super::call::Defaults;
+use super::call::Head;
 use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
@@ -32,34 +31,32 @@ impl Index {
         bucket: Bucket,
         field: &[u8],
         values: Vec<Vec<u8>>,
-        head: &Parts,
-        defaults: &Defaults,
+        head: &Head,
     ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
         let selector = match <[Vec<u8>; 2]>::try_from(values) {
             Ok([from, to]) => TermSelector::Range(from.into(), to.into()),
             Err(one) => TermSelector::Eq(one.into_iter().next().unwrap_or_default().into()),
         };
         let to_refusal = |error: QueryError| Refusal::IndexQuery(error.to_string());
         let index_request = IndexRequest::new(bucket.clone(), field, &selector).map_err(to_refusal)?;
-        let term_regex = query.text("term_regex").map(str::to_owned);
+        let term_regex = head.query.text("term_regex").map(str::to_owned);
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             return Err(Refusal::TermRegex(
                 "Can not use term regular expressions on integer queries".to_owned(),
             ));
         }
-        let returns_terms = flag(&query, "return_terms")? && index_request.has_terms;
-        let is_streamed = flag(&query, "stream")?;
+        let returns_terms = flag(&head.query, "return_terms")? && index_request.has_terms;
+        let is_streamed = flag(&head.query, "stream")?;
         // In a query string, `+` stands for a space. A client may have sent the continuation without percent-encoding it.
-        let after = query.text("continuation").map(|it| it.replace(' ', "+").into_bytes());
+        let after = head.query.text("continuation").map(|it| it.replace(' ', "+").into_bytes());
         let listing = Listing {
             query: index_request.query.clone(),
-            limit: max_results(&query)?,
+            limit: max_results(&head.query)?,
             after: after.as_deref().map(index::decode_continuation).transpose().map_err(to_refusal)?,
-            timeout: query.timeout_unless_zero()?,
+            timeout: head.query.timeout_unless_zero()?,
         };
         // This parameter has no effect, but an invalid value is refused.
-        flag(&query, "pagination_sort")?;
+        flag(&head.query, "pagination_sort")?;
         let is_head = head.method == Method::HEAD;
         Ok(Self { bucket, index_request, returns_terms, is_streamed, is_head, listing, term_regex })
     }
@@ -156,6 +153,7 @@ fn max_results(query: &Query<'_>) -> Result<Option<u32>, Refusal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::Defaults;
 
     fn index(target: &str) -> Result<Index, Refusal> {
         let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();

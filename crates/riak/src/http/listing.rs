@@ -11,13 +11,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Listing, Query as CoreQuery, Span};
 use cartwheel_core::membership::Bucket;
-use http::request::Parts;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::call::Defaults;
+use super::call::Head;
 use super::props::BucketProps;
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use crate::index;
@@ -54,17 +52,15 @@ impl List {
     pub(super) fn parse(
         target: ListTarget,
         props: Option<BucketProps>,
-        head: &Parts,
-        defaults: &Defaults,
+        head: &Head,
     ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
-        let form = match query.text(target.name()) {
+        let form = match head.query.text(target.name()) {
             _ if head.method == Method::HEAD => ResponseForm::Nothing,
             Some("true") => ResponseForm::Whole,
             Some("stream") => ResponseForm::Stream,
             _ => ResponseForm::Nothing,
         };
-        let timeout = query.text("timeout").map(|text| match text.parse::<i64>() {
+        let timeout = head.query.text("timeout").map(|text| match text.parse::<i64>() {
             // A timeout that has already expired (zero or less) leads to the same response as one that expires later.
             Ok(millis) => Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0))),
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
@@ -151,6 +147,7 @@ impl ListTarget {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::http::Defaults;
 
     fn list(target: &str) -> Result<List, Refusal> {
         let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();

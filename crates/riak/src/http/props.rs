@@ -2,11 +2,10 @@
 
 use cartwheel_core::membership::{Props, PropsError, TypeError};
 use http::header::CONTENT_TYPE;
-use http::request::Parts;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::call::Defaults;
+use super::call::{Defaults, Head};
 use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response};
@@ -28,16 +27,16 @@ pub enum PropsVerb {
 }
 
 impl BucketProps {
-    pub(super) fn parse(owner: Owner, head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
-        let verb = match head.method {
+    pub(super) fn parse(owner: Owner, head: &Head) -> Result<Self, Refusal> {
+        let verb = match *head.method {
             Method::PUT => PropsVerb::Set,
             Method::DELETE => PropsVerb::Reset,
             _ => PropsVerb::Show,
         };
-        if verb == PropsVerb::Set && !is_json(&head.headers) {
+        if verb == PropsVerb::Set && !is_json(head.headers) {
             return Err(Refusal::NotJson);
         }
-        Ok(Self { owner, verb, defaults: *defaults })
+        Ok(Self { owner, verb, defaults: *head.query.defaults })
     }
 
     /// Parses the body, a JSON object with `props`.

@@ -8,14 +8,12 @@ use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
-use http::request::Parts;
 
 use super::accept::AcceptHeader;
-use super::call::Defaults;
+use super::call::Head;
 use super::condition::{self, Preconditions};
 use super::fields;
 use super::object::{self, RenderedVersion};
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, set};
 use super::route::{BucketPath, quote};
@@ -41,28 +39,22 @@ pub struct Put {
 }
 
 impl Put {
-    pub(super) fn parse(
-        path: BucketPath,
-        key: Option<Vec<u8>>,
-        head: &Parts,
-        defaults: &Defaults,
-    ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
+    pub(super) fn parse(path: BucketPath, key: Option<Vec<u8>>, head: &Head) -> Result<Self, Refusal> {
         let options =
-            WriteOptions { condition: condition::for_put(&head.headers)?, ..query.write_options()? };
+            WriteOptions { condition: condition::for_put(head.headers)?, ..head.query.write_options()? };
         let key = key.map(|key| path.key(&key)).transpose()?;
         let put = Self {
             path,
             key,
-            context: fields::context(&head.headers, fields::VCLOCK)?.unwrap_or_default(),
-            content: fields::content(&head.headers)?,
-            read: query.read_options()?,
+            context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
+            content: fields::content(head.headers)?,
+            read: head.query.read_options()?,
             options,
-            timeout: query.timeout()?,
-            returns_object: query.is_true("returnbody"),
-            accept: AcceptHeader::media_types(&head.headers),
-            raw_content_type: fields::raw_content_type(&head.headers),
-            preconditions: Preconditions::for_write(&head.headers),
+            timeout: head.query.timeout()?,
+            returns_object: head.query.is_true("returnbody"),
+            accept: AcceptHeader::media_types(head.headers),
+            raw_content_type: fields::raw_content_type(head.headers),
+            preconditions: Preconditions::for_write(head.headers),
         };
         put.check().map(|()| put)
     }

@@ -11,7 +11,7 @@ use crate::quorum;
 /// The parameters of a query string. If a parameter occurs twice, the first one counts.
 pub(super) struct Query<'a> {
     parameters: Vec<(String, String)>,
-    defaults: &'a Defaults,
+    pub defaults: &'a Defaults,
 }
 
 impl<'a> Query<'a> {

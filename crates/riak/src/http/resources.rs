@@ -4,9 +4,8 @@
 //! Riak lists a resource once for each of its paths. A JSON object has only one value for each name, so here the value is the
 //! path that clients use.
 
-use http::StatusCode;
 use http::header::{LINK, VARY};
-use http::request::Parts;
+use http::{HeaderMap, StatusCode};
 use serde_json::{Map, Value};
 
 use super::accept::AcceptHeader;
@@ -33,21 +32,18 @@ const JSON: &str = "application/json";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Resources {
-    accept: AcceptHeader,
+    media_type: &'static str,
 }
 
 impl Resources {
-    pub(super) fn parse(head: &Parts) -> Result<Self, Refusal> {
-        let accept = AcceptHeader::media_types(&head.headers);
-        match accept.choose(&[PAGE, JSON]) {
-            Some(_) => Ok(Self { accept }),
-            None => Err(Refusal::NotAcceptable),
-        }
+    pub(super) fn parse(headers: &HeaderMap) -> Result<Self, Refusal> {
+        let media_type = AcceptHeader::media_types(headers).choose(&[PAGE, JSON]);
+        Ok(Self { media_type: media_type.ok_or(Refusal::NotAcceptable)? })
     }
 
     pub fn render(&self) -> Response {
-        let mut response = match self.accept.choose(&[PAGE, JSON]) {
-            Some(JSON) => {
+        let mut response = match self.media_type {
+            JSON => {
                 // If a resource has several paths, use the first one.
                 let mut map = Map::new();
                 for (name, path) in RESOURCES {
@@ -57,10 +53,8 @@ impl Resources {
             }
             _ => {
                 let items = RESOURCES.map(|(name, path)| format!("<li><a href=\"{path}\">{name}</a></li>"));
-                response::html(
-                    StatusCode::OK,
-                    format!("<html><body><ul>{}</ul></body></html>", items.concat()),
-                )
+                let page = format!("<html><body><ul>{}</ul></body></html>", items.concat());
+                response::html(StatusCode::OK, page)
             }
         };
         set(&mut response, VARY, b"Accept");
@@ -76,7 +70,7 @@ mod tests {
 
     fn response_for(accept: &str) -> Response {
         let request = http::Request::get("/").header("Accept", accept).body(()).expect("a request");
-        Resources::parse(&request.into_parts().0).expect("acceptable").render()
+        Resources::parse(request.headers()).expect("acceptable").render()
     }
 
     #[test]

@@ -101,7 +101,7 @@ pub(super) fn not_found(answer: &Answer) -> Response {
     response
 }
 
-pub(super) fn refused(refusal: &Refusal) -> Response {
+pub fn refused(refusal: &Refusal) -> Response {
     let status = refusal.status();
     match refusal {
         Refusal::NoSuchPage => no_such_page(),

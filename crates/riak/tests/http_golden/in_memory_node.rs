@@ -95,7 +95,7 @@ impl InMemoryNode {
                 Ok(entries) => index.whole(&entries),
                 Err(error) => index.failed(&error),
             },
-            Err(refusal) => Call::refuse(&refusal),
+            Err(refusal) => cartwheel_riak::http::refused(&refusal),
         }
     }
 
@@ -121,7 +121,7 @@ impl InMemoryNode {
             PropsVerb::Show => return call.render(self.effective_props(&call.owner).as_ref()),
             PropsVerb::Set => match call.props(body.as_bytes()) {
                 Ok(props) => props,
-                Err(refusal) => return Call::refuse(&refusal),
+                Err(refusal) => return cartwheel_riak::http::refused(&refusal),
             },
             PropsVerb::Reset => Props::default(),
         };
