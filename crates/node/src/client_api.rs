@@ -129,17 +129,21 @@ impl ClientApi {
         result
     }
 
-    /// Changes a data type, and returns its new value. The coordinator of the change may have missed earlier changes while it
-    /// was down, so the value also includes what a get finds.
-    pub async fn change_and_read(
+    /// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed
+    /// earlier changes while it was down, so that value also includes what a get finds.
+    pub async fn update(
         &self,
         request: RequestId,
         key: &Key,
         change: ClientOp,
         timeout: Option<Duration>,
+        returns_value: bool,
     ) -> Result<Answer, ClientError> {
         let n = if let ClientOp::Update { options, .. } = &change { options.n } else { None };
         let changed = self.execute(request, key, change, timeout).await?;
+        if !returns_value {
+            return Ok(changed);
+        }
         let read = ClientOp::Get(ReadOptions { n, ..ReadOptions::default() });
         let Ok(found) = self.execute(new_request_id(), key, read, timeout).await else {
             // An error would say that the change has failed.

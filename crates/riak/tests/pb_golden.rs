@@ -100,17 +100,17 @@ impl Replay {
         match request {
             Request::Get(request) => {
                 let get = Get::new(&request, &DEFAULTS)?;
-                Ok(framed(&get.answer(self.run(&get.key, get.op()))?))
+                Ok(framed(&get.answer(&self.run(&get.key, get.op())?)?))
             }
             Request::Put(request) => {
                 let put = Put::new(*request, &DEFAULTS)?;
                 let key = put.key(RequestId(self.requests))?;
-                Ok(framed(&put.answer(&key, self.run(&key, put.op()))?))
+                Ok(framed(&put.answer(&key, &self.run(&key, put.op())?)?))
             }
             Request::Del(request) => {
                 if let Some(delete) = Delete::new(&request, &DEFAULTS)?
                     && let Some(context) =
-                        delete.context_from_read(self.run(&delete.key, delete.read_op()))?
+                        Delete::context_from_read(&self.run(&delete.key, delete.read_op())?)
                 {
                     self.run(&delete.key, delete.write_op(context))?;
                 }

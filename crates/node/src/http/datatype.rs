@@ -25,8 +25,8 @@ impl ClientApi {
         let body = if call.is_change() { Some(self.bodies.read_json(body).await?) } else { None };
         let bytes = body.as_ref().map_or_else(Bytes::new, |body| body.bytes.clone());
         let op = call.op(&admitted, &bytes)?;
-        let result = if call.is_change() && call.shows_value() {
-            self.change_and_read(id, &key, op, call.timeout).await
+        let result = if call.is_change() {
+            self.update(id, &key, op, call.timeout, call.shows_value()).await
         } else {
             self.execute(id, &key, op, call.timeout).await
         };

@@ -12,7 +12,7 @@ use crate::client_api::{ClientApi, new_request_id};
 pub(super) async fn fetch(api: &ClientApi, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
     let fetch = DtFetch::new(request, &api.defaults)?;
     let kind = kind_of(&fetch.bucket, effective_props(api, &fetch.bucket).await?.as_ref())?;
-    fetch.answer(kind, api.execute(new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await)
+    Ok(fetch.answer(kind, &api.execute(new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await?))
 }
 
 pub(super) async fn update(api: &ClientApi, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
@@ -27,12 +27,7 @@ pub(super) async fn update(api: &ClientApi, request: DtUpdateReq) -> Result<DtUp
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
     let key = update.key(id)?;
     let op = update.op(kind, &effective_props)?;
-    let result = if update.returns_value {
-        api.change_and_read(id, &key, op, update.timeout).await
-    } else {
-        api.execute(id, &key, op, update.timeout).await
-    };
-    update.answer(&key, result)
+    Ok(update.answer(&key, &api.update(id, &key, op, update.timeout, update.returns_value).await?))
 }
 
 pub(super) async fn get_counter(
@@ -42,7 +37,8 @@ pub(super) async fn get_counter(
     let counter = LegacyCounter::get(request, &api.defaults)?;
     let effective_props = effective_props(api, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
-    counter.answer_get(api.execute(new_request_id(), &counter.key, op, None).await)
+    let answer = api.execute(new_request_id(), &counter.key, op, None).await?;
+    Ok(RpbCounterGetResp { value: counter.value(&answer) })
 }
 
 pub(super) async fn update_counter(
@@ -53,11 +49,8 @@ pub(super) async fn update_counter(
     let counter = LegacyCounter::update(request, &api.defaults)?;
     let effective_props = effective_props(api, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
-    counter.answer_update(if counter.returns_value {
-        api.change_and_read(id, &counter.key, op, None).await
-    } else {
-        api.execute(id, &counter.key, op, None).await
-    })
+    let answer = api.update(id, &counter.key, op, None, counter.returns_value).await?;
+    Ok(RpbCounterUpdateResp { value: counter.value(&answer) })
 }
 
 /// Returns `None` if the bucket type does not exist.

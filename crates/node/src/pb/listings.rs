@@ -103,8 +103,7 @@ pub(super) async fn index(
     }
     let (continuation, done) = (index.continuation(count, last.as_ref()), Some(true));
     if index.has_bodies {
-        let end = RpbIndexBodyResp { continuation, done, ..index.bodies(Vec::new()) };
-        return Ok(out.send(&end).await?);
+        return Ok(out.send(&RpbIndexBodyResp { objects: Vec::new(), continuation, done }).await?);
     }
     Ok(out.send(&RpbIndexResp { continuation, done, ..index.found(&[]) }).await?)
 }
@@ -120,9 +119,9 @@ async fn send_bodies(
     for entry in entries {
         parts.reauthorization.check()?;
         let (key, op) = index.read(entry);
-        let result = api.execute(new_request_id(), &key, op, None).await;
-        if let Some(object) = index.object(&key, result)? {
-            out.send(&index.bodies(vec![object])).await?;
+        let answer = api.execute(new_request_id(), &key, op, None).await.map_err(Refusal::from)?;
+        if let Some(object) = Index::object(&key, &answer)? {
+            out.send(&RpbIndexBodyResp { objects: vec![object], ..RpbIndexBodyResp::default() }).await?;
         }
     }
     Ok(())

@@ -12,7 +12,7 @@ use crate::server::NodeRequest;
 
 pub(super) async fn get(api: &ClientApi, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
     let get = Get::new(request, &api.defaults)?;
-    get.answer(api.execute(new_request_id(), &get.key, get.op(), get.timeout).await)
+    get.answer(&api.execute(new_request_id(), &get.key, get.op(), get.timeout).await?)
 }
 
 pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
@@ -23,8 +23,7 @@ pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutRes
         return Err(Refusal::ValueTooLarge { limit });
     }
     let key = put.key(id)?;
-    let result = api.execute(id, &key, put.op(), put.timeout).await;
-    put.answer(&key, result)
+    put.answer(&key, &api.execute(id, &key, put.op(), put.timeout).await?)
 }
 
 pub(super) async fn delete(api: &ClientApi, request: &RpbDelReq) -> Result<(), Refusal> {
@@ -33,8 +32,7 @@ pub(super) async fn delete(api: &ClientApi, request: &RpbDelReq) -> Result<(), R
     let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            let read = api.execute(id, &delete.key, delete.read_op(), delete.timeout).await;
-            delete.context_from_read(read)?
+            Delete::context_from_read(&api.execute(id, &delete.key, delete.read_op(), delete.timeout).await?)
         }
     };
     if let Some(context) = context {

@@ -12,13 +12,12 @@ use cartwheel_core::datatype::{Kind, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::{Bucket, EffectiveProps};
 use cartwheel_core::version::{Context, Policy};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;
 
 use super::get::timeout;
 use super::message::{
-    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
-    RpbCounterUpdateReq, RpbCounterUpdateResp,
+    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterUpdateReq,
 };
 use super::names::{bucket_of, generate_key, key_of};
 use super::quorum;
@@ -82,15 +81,14 @@ impl DtFetch {
         ClientOp::Get(self.options)
     }
 
-    pub fn answer(&self, kind: Kind, result: Result<Answer, ClientError>) -> Result<DtFetchResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, kind: Kind, answer: &Answer) -> DtFetchResp {
         let value = MergedValue::of(&answer.siblings, kind).value;
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
-        Ok(DtFetchResp {
+        DtFetchResp {
             context: with_context.then(|| encode_context(&answer.context())),
             data_type: values::type_of(kind).into(),
             value: value.map(|value| values::value(value.state())),
-        })
+        }
     }
 }
 
@@ -159,8 +157,7 @@ impl DtUpdate {
         Ok(ClientOp::Update { op, context: self.context.clone(), options: self.options.clone() })
     }
 
-    pub fn answer(&self, key: &Key, result: Result<Answer, ClientError>) -> Result<DtUpdateResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, key: &Key, answer: &Answer) -> DtUpdateResp {
         let kind = self.op.kind();
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
         let mut response = DtUpdateResp { key: generated_key, ..DtUpdateResp::default() };
@@ -172,7 +169,7 @@ impl DtUpdate {
                 values::into_update(value.state(), &mut response);
             }
         }
-        Ok(response)
+        response
     }
 }
 
@@ -225,18 +222,7 @@ impl LegacyCounter {
         }
     }
 
-    pub fn answer_get(&self, result: Result<Answer, ClientError>) -> Result<RpbCounterGetResp, Refusal> {
-        Ok(RpbCounterGetResp { value: self.value(&result?) })
-    }
-
-    pub fn answer_update(
-        &self,
-        result: Result<Answer, ClientError>,
-    ) -> Result<RpbCounterUpdateResp, Refusal> {
-        Ok(RpbCounterUpdateResp { value: self.value(&result?) })
-    }
-
-    fn value(&self, answer: &Answer) -> Option<i64> {
+    pub fn value(&self, answer: &Answer) -> Option<i64> {
         let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value)?;
         values::value(value.state()).counter_value
     }

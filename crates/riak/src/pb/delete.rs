@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 
 use super::get::timeout;
 use super::message::RpbDelReq;
@@ -65,9 +65,8 @@ impl Delete {
 
     /// Returns the context for the tombstone from the result of this read. `None`: the key does not exist, so there is nothing
     /// to delete.
-    pub fn context_from_read(&self, result: Result<Answer, ClientError>) -> Result<Option<Context>, Refusal> {
-        let answer = result?;
-        Ok(answer.siblings.is_found().then(|| answer.context()))
+    pub fn context_from_read(answer: &Answer) -> Option<Context> {
+        answer.siblings.is_found().then(|| answer.context())
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
 use cartwheel_wire::encode_context;
 
 use super::message::{RpbGetReq, RpbGetResp};
@@ -51,8 +51,7 @@ impl Get {
         ClientOp::Get(self.options)
     }
 
-    pub fn answer(&self, result: Result<Answer, ClientError>) -> Result<RpbGetResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, answer: &Answer) -> Result<RpbGetResp, Refusal> {
         let context = answer.context();
         let vclock = || Some(encode_context(&context));
         if !answer.siblings.is_found() {
@@ -63,7 +62,7 @@ impl Get {
         if self.known_context.as_ref() == Some(&context) {
             return Ok(RpbGetResp { unchanged: Some(true), ..RpbGetResp::default() });
         }
-        let content = versions::contents(&answer, self.extent)?;
+        let content = versions::contents(answer, self.extent)?;
         Ok(RpbGetResp { content, vclock: vclock(), unchanged: None })
     }
 }

@@ -3,13 +3,11 @@
 use bytes::Bytes;
 use cartwheel_core::coverage::{Entry, Listing};
 use cartwheel_core::membership::Bucket;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
 use cartwheel_wire::encode_context;
 
 use super::get::timeout;
-use super::message::{
-    IndexQueryType, RpbGetResp, RpbIndexBodyResp, RpbIndexObject, RpbIndexReq, RpbIndexResp,
-};
+use super::message::{IndexQueryType, RpbGetResp, RpbIndexObject, RpbIndexReq, RpbIndexResp};
 use super::names::bucket_of;
 use super::refusal::Refusal;
 use super::versions::{self, Extent};
@@ -93,25 +91,16 @@ impl Index {
     }
 
     /// Returns `None` if the object was deleted after the index query had found it.
-    pub fn object(
-        &self,
-        key: &Key,
-        result: Result<Answer, ClientError>,
-    ) -> Result<Option<RpbIndexObject>, Refusal> {
-        let answer = result?;
+    pub fn object(key: &Key, answer: &Answer) -> Result<Option<RpbIndexObject>, Refusal> {
         if !answer.siblings.is_found() {
             return Ok(None);
         }
         let object = RpbGetResp {
-            content: versions::contents(&answer, Extent::Whole)?,
+            content: versions::contents(answer, Extent::Whole)?,
             vclock: Some(encode_context(&answer.context())),
             ..RpbGetResp::default()
         };
         Ok(Some(RpbIndexObject { key: Bytes::copy_from_slice(key.key()), object }))
-    }
-
-    pub fn bodies(&self, objects: Vec<RpbIndexObject>) -> RpbIndexBodyResp {
-        RpbIndexBodyResp { objects, ..RpbIndexBodyResp::default() }
     }
 }
 

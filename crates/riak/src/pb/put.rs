@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientError, ClientOp, Condition, Key, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Condition, Key, WriteOptions};
 use cartwheel_wire::encode_context;
 
 use super::get::timeout;
@@ -84,24 +84,18 @@ impl Put {
     }
 
     pub fn op(&self) -> ClientOp {
-        ClientOp::Put {
-            context: self.context.clone(),
-            value: self.content.to_value(),
-            options: self.options.clone(),
-        }
+        let value = self.content.to_value();
+        ClientOp::Put { context: self.context.clone(), value, options: self.options.clone() }
     }
 
-    pub fn answer(&self, key: &Key, result: Result<Answer, ClientError>) -> Result<RpbPutResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, key: &Key, answer: &Answer) -> Result<RpbPutResp, Refusal> {
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
-        Ok(match self.response_extent {
-            None => RpbPutResp { key: generated_key, ..RpbPutResp::default() },
-            Some(extent) => RpbPutResp {
-                content: versions::contents(&answer, extent)?,
-                vclock: Some(encode_context(&answer.context())),
-                key: generated_key,
-            },
-        })
+        let mut response = RpbPutResp { key: generated_key, ..RpbPutResp::default() };
+        if let Some(extent) = self.response_extent {
+            response.content = versions::contents(answer, extent)?;
+            response.vclock = Some(encode_context(&answer.context()));
+        }
+        Ok(response)
     }
 }
 
