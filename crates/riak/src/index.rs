@@ -231,11 +231,8 @@ const CONTINUATION_FORMAT: u8 = 1;
 pub fn decode_continuation(text: &[u8]) -> Result<Entry, QueryError> {
     let invalid = || QueryError::Continuation(String::from_utf8_lossy(text).into_owned());
     let bytes = BASE64_STANDARD.decode(text).map_err(|_| invalid())?;
-    let (&[CONTINUATION_FORMAT, ref length @ ..], rest) =
-        bytes.split_first_chunk::<{ 1 + LENGTH_BYTES }>().ok_or_else(invalid)?
-    else {
-        return Err(invalid());
-    };
+    let rest = bytes.strip_prefix(&[CONTINUATION_FORMAT]).ok_or_else(invalid)?;
+    let (length, rest) = rest.split_first_chunk::<LENGTH_BYTES>().ok_or_else(invalid)?;
     let length = u32::from_be_bytes(*length) as usize;
     let (term, key) = rest.split_at_checked(length).ok_or_else(invalid)?;
     if term.len() > TERM_BYTES_MAX || key.len() > KEY_BYTES_MAX {

@@ -28,7 +28,6 @@ mod versions;
 
 pub use datatype::{DtFetch, DtUpdate, LegacyCounter, kind_of};
 pub use delete::Delete;
-pub use erlang::binary;
 pub use get::Get;
 pub use index::Index;
 pub use listing::{list_buckets, list_keys, listing_refusal};

@@ -85,10 +85,8 @@ fn set(kind: &'static str, op: &OperationJson) -> Result<SetOp, OpError> {
             }
             _ => return invalid(kind, op),
         };
-        match elements {
-            Some(elements) => into.extend(elements),
-            None => return invalid(kind, op),
-        }
+        let Some(elements) = elements else { return invalid(kind, op) };
+        into.extend(elements);
     }
     Ok(set_op)
 }
@@ -139,10 +137,8 @@ fn field_op(kind: FieldKind, op: &OperationJson) -> Result<FieldOp, OpError> {
                 Some([(word, value)]) if word == "assign" => value,
                 _ => op,
             };
-            match value.plain().and_then(Value::as_str) {
-                Some(text) => FieldOp::Register(Bytes::from(text.to_owned())),
-                None => return invalid("register", op),
-            }
+            let Some(text) = value.plain().and_then(Value::as_str) else { return invalid("register", op) };
+            FieldOp::Register(Bytes::from(text.to_owned()))
         }
     })
 }
@@ -193,20 +189,18 @@ fn list<'a>(elements: impl Iterator<Item = &'a Bytes>) -> String {
 }
 
 fn encode_map(Map(fields): &Map) -> String {
-    let fields: Vec<String> = fields
-        .iter()
-        .map(|(field, entry)| {
-            let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
-            let value = match &entry.value {
-                FieldValue::Counter(counter) => counter.value().to_string(),
-                FieldValue::Register(register) => text(register.value().map_or(&b""[..], |value| &value[..])),
-                FieldValue::Map(map) => encode_map(map),
-                FieldValue::Flag(flag) => flag.is_on().to_string(),
-                FieldValue::Set(set) => list(set.elements()),
-            };
-            format!("{}:{value}", text(&name))
-        })
-        .collect();
+    let encode_field = |field: &Field, value: &FieldValue| {
+        let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
+        let value = match value {
+            FieldValue::Counter(counter) => counter.value().to_string(),
+            FieldValue::Register(register) => text(register.value().map_or(&b""[..], |value| &value[..])),
+            FieldValue::Map(map) => encode_map(map),
+            FieldValue::Flag(flag) => flag.is_on().to_string(),
+            FieldValue::Set(set) => list(set.elements()),
+        };
+        format!("{}:{value}", text(&name))
+    };
+    let fields: Vec<String> = fields.iter().map(|(field, entry)| encode_field(field, &entry.value)).collect();
     format!("{{{}}}", fields.join(","))
 }
 

@@ -62,20 +62,16 @@ impl Delete {
         request: RequestId,
         result: &Result<Answer, ClientError>,
     ) -> Result<Context, Box<Response>> {
-        if let Ok(answer) = result
-            && answer.siblings.by_request(request).is_some()
-        {
-            return Ok(self.context.clone().unwrap_or_else(|| answer.context()));
-        }
-        let failed = result.as_ref().ok().and_then(|answer| self.preconditions.refusal(answer));
-        let response = match (result, failed) {
-            (Ok(_), Some(failed)) => failed,
-            (Ok(answer), None) if answer.siblings.is_found() => {
-                return Ok(self.context.clone().unwrap_or_else(|| answer.context()));
-            }
-            (Ok(answer), None) => response::not_found(answer),
-            (Err(ClientError::NoType), _) => response::no_type(&self.key),
-            (Err(error), _) => response::failed(error),
+        let context = |answer: &Answer| self.context.clone().unwrap_or_else(|| answer.context());
+        let response = match result {
+            Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
+            Ok(answer) => match self.preconditions.refusal(answer) {
+                Some(failed) => failed,
+                None if answer.siblings.is_found() => return Ok(context(answer)),
+                None => response::not_found(answer),
+            },
+            Err(ClientError::NoType) => response::no_type(&self.key),
+            Err(error) => response::failed(error),
         };
         Err(Box::new(response::vary_encoding(response)))
     }

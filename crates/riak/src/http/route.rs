@@ -108,10 +108,9 @@ impl Route {
     /// Returns the allowed methods, in Riak's order.
     pub fn allow(&self) -> &'static str {
         match self {
-            Self::Ping | Self::Root => "HEAD, GET",
+            Self::Ping | Self::Root | Self::Buckets(_) | Self::Index(..) => "HEAD, GET",
             Self::OldBucket(_) => "HEAD, GET, POST, PUT",
             Self::Bucket(_) => "HEAD, GET, POST",
-            Self::Buckets(_) | Self::Index(..) => "HEAD, GET",
             Self::DataType(..) | Self::Counter(..) => "GET, HEAD, POST",
             Self::Props(_) => "HEAD, GET, PUT, DELETE",
             Self::TypeProps(_) => "HEAD, GET, PUT",

@@ -70,27 +70,25 @@ fn parts(siblings: &Siblings, versions: &[RenderedVersion], bucket_and_form: (&[
 }
 
 fn part_headers(sibling: &RenderedVersion, (bucket, form): (&[u8], PathForm)) -> Vec<u8> {
-    let mut headers = vec![("Content-Type".to_owned(), sibling.content_type().as_bytes().to_vec())];
-    if let Some(encoding) = sibling.encoding() {
-        headers.push(("Content-Encoding".to_owned(), encoding.into_bytes()));
-    }
-    headers.push((
-        "Link".to_owned(),
-        link::render(&sibling.content.links, bucket, form).to_string().into_bytes(),
-    ));
-    headers.push(("Etag".to_owned(), sibling.vtag.clone().into_bytes()));
-    headers.push(("Last-Modified".to_owned(), httpdate::fmt_http_date(sibling.modified).into_bytes()));
-    if sibling.deleted {
-        headers.push(("X-Riak-Deleted".to_owned(), b"true".to_vec()));
-    }
-    let custom = sibling.custom_headers().into_iter();
-    headers.extend(custom.map(|(name, value)| (spell_header_name(&name), value)));
     let mut block = Vec::new();
-    for (name, value) in headers {
-        if HeaderName::try_from(&name).is_ok() {
-            let value = response::header_value(&value);
+    let mut add = |name: &str, value: &[u8]| {
+        if HeaderName::try_from(name).is_ok() {
+            let value = response::header_value(value);
             block.extend([name.as_bytes(), b": ", value.as_bytes(), b"\r\n"].concat());
         }
+    };
+    add("Content-Type", sibling.content_type().as_bytes());
+    if let Some(encoding) = sibling.encoding() {
+        add("Content-Encoding", encoding.as_bytes());
+    }
+    add("Link", link::render(&sibling.content.links, bucket, form).to_string().as_bytes());
+    add("Etag", sibling.vtag.as_bytes());
+    add("Last-Modified", httpdate::fmt_http_date(sibling.modified).as_bytes());
+    if sibling.deleted {
+        add("X-Riak-Deleted", b"true");
+    }
+    for (name, value) in sibling.custom_headers() {
+        add(&spell_header_name(&name), &value);
     }
     block
 }

@@ -1,19 +1,13 @@
 //! Formats terms like Erlang. Riak's error messages contain such terms, and clients compare the messages.
 
-use std::fmt::Write;
-
 /// Formats a binary: `<<"text">>` if all bytes are printable, otherwise `<<1,2,3>>`.
 pub fn binary(bytes: &[u8]) -> String {
     let is_text = |byte: &u8| (0x20..0x7f).contains(byte);
-    let mut term = String::from("<<");
-    if bytes.is_empty() || !bytes.iter().all(is_text) {
-        let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
-        term.push_str(&numbers.join(","));
-    } else {
-        // Writing to a string cannot fail.
-        _ = write!(term, "{:?}", String::from_utf8_lossy(bytes));
+    if !bytes.is_empty() && bytes.iter().all(is_text) {
+        return format!("<<{:?}>>", String::from_utf8_lossy(bytes));
     }
-    term + ">>"
+    let numbers: Vec<String> = bytes.iter().map(u8::to_string).collect();
+    format!("<<{}>>", numbers.join(","))
 }
 
 #[cfg(test)]

@@ -14,12 +14,8 @@ pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
 
 /// Creates the response with the properties of `owner`. `effective` is `None` if the bucket type does not exist.
 pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBucketResp, Refusal> {
-    match effective {
-        Some(effective) => {
-            Ok(RpbGetBucketResp { props: props::to_message(&props::render(owner, effective)) })
-        }
-        None => Err(no_type(owner)),
-    }
+    let effective = effective.ok_or_else(|| no_type(owner))?;
+    Ok(RpbGetBucketResp { props: props::to_message(&props::render(owner, effective)) })
 }
 
 pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {

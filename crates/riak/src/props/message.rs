@@ -9,11 +9,8 @@ use crate::quorum;
 
 pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
     let mut props = Map::new();
-    let mut add = |name: &str, value: Option<Value>| {
-        if let Some(value) = value {
-            props.insert(name.to_owned(), value);
-        }
-    };
+    let mut add =
+        |name: &str, value: Option<Value>| props.extend(value.map(|value| (name.to_owned(), value)));
     let text = |bytes: &Bytes| json!(String::from_utf8_lossy(bytes));
     let number = |number: Option<u32>| number.map(|number| json!(number));
     let quorum =

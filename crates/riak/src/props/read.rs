@@ -119,10 +119,8 @@ fn quorum(name: &str, value: &Value, least: u8) -> Result<Quorum, PropertyError>
 
 fn datatype(value: &Value) -> Result<Datatype, PropertyError> {
     let known = value.as_str().and_then(|name| Datatype::ALL.into_iter().find(|known| known.name() == name));
-    known.ok_or_else(|| {
-        let name = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        PropertyError::datatype(&name)
-    })
+    let name = || value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    known.ok_or_else(|| PropertyError::datatype(&name()))
 }
 
 fn precision(value: &Value) -> Result<u8, PropertyError> {

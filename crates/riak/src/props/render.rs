@@ -39,13 +39,8 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     add("dvv_enabled", json!(stored_switch(props, "dvv_enabled").unwrap_or(!(is_untyped && *riak_defaults))));
     // Only durable writes count towards W, so the default of DW is W.
     let dw = if effective_props.dw == Quorum::Count(0) { effective_props.w } else { effective_props.dw };
-    for (name, quorum) in [
-        ("r", effective_props.r),
-        ("w", effective_props.w),
-        ("pr", effective_props.pr),
-        ("pw", effective_props.pw),
-        ("dw", dw),
-    ] {
+    let EffectiveProps { r, w, pr, pw, .. } = *effective_props;
+    for (name, quorum) in [("r", r), ("w", w), ("pr", pr), ("pw", pw), ("dw", dw)] {
         add(name, quorum::to_json(quorum));
     }
     add("n_val", json!(effective_props.n));

@@ -28,13 +28,10 @@ fn set(op: pb::SetOp) -> SetOp {
 }
 
 fn map(op: pb::MapOp) -> Result<MapOp, Refusal> {
+    let update = |update: MapUpdate| Ok((update.field.name.clone(), field_op(update)?));
     Ok(MapOp {
         removes: op.removes.into_iter().map(field).collect::<Result<_, _>>()?,
-        updates: op
-            .updates
-            .into_iter()
-            .map(|update| Ok((update.field.name.clone(), field_op(update)?)))
-            .collect::<Result<_, Refusal>>()?,
+        updates: op.updates.into_iter().map(update).collect::<Result<_, Refusal>>()?,
     })
 }
 
