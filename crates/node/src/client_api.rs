@@ -24,7 +24,7 @@ use crate::rejections::Rejections;
 use crate::repeated_writes::without_copies;
 use crate::runtime;
 use crate::security::{Gate, Origin};
-use crate::server::{ClientCall, NodeRequest, OperatorOp, OperatorRequest};
+use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
 use crate::web_origin::WebOrigin;
 
@@ -175,8 +175,7 @@ impl ClientApi {
 
     /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
-        let op = op.into();
-        self.send_request(|answer| NodeRequest::Admin(OperatorRequest { op, answer })).await?
+        self.send_request(|answer| NodeRequest::Admin(op.into(), answer)).await?
     }
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.

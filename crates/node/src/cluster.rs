@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::hash::Hash;
 
+use cartwheel_core::Node;
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Cluster, Departure, Plan, PlanError, Share};
-use cartwheel_core::ring::{Partition, Phase, PreferenceList};
+use cartwheel_core::ring::{Partition, Phase};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -192,16 +193,6 @@ pub(crate) fn phase_name(phase: Phase) -> &'static str {
     }
 }
 
-/// Facts about the cluster that only the reporting node knows.
-pub(crate) struct LocalView<'a> {
-    pub cluster_name: &'a str,
-    pub me: NodeId,
-    pub serves: bool,
-    pub suspected: &'a [NodeId],
-    pub unheard: &'a [NodeId],
-    pub down: &'a [NodeId],
-}
-
 #[derive(Clone, Copy)]
 pub(crate) struct Names<'a>(pub &'a Cluster);
 
@@ -224,19 +215,31 @@ impl Names<'_> {
 }
 
 impl ClusterReport {
-    pub(crate) fn of(cluster: &Cluster, view: &LocalView) -> Self {
+    pub(crate) fn of(cluster_name: &str, reporter: &Node) -> Self {
+        let status = reporter.status();
+        let (cluster, me) = (status.cluster(), status.node());
+        let (down, suspected, unheard) = (status.down(), status.suspected(), status.unheard());
+        let seen = |node: &NodeId| match () {
+            () if *node == me => "self",
+            () if !cluster.members[node].status.is_active() => "-",
+            () if down.contains(node) => "down",
+            () if suspected.contains(node) => "suspected",
+            () if unheard.contains(node) => "unheard",
+            () => "alive",
+        };
         let names = Names(cluster);
         let ring = &cluster.ring;
         let transfers = transfers(cluster);
         let mut members: Vec<MemberReport> =
-            cluster.members.keys().map(|node| member(cluster, view, *node, &transfers)).collect();
+            cluster.members.keys().map(|node| member(cluster, *node, seen(node), &transfers)).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let (all, done) = cluster.transfers();
+        let homes = |partition| names.all(ring.partition_preference_list(partition, cluster.n).homes());
         Self {
-            cluster: view.cluster_name.to_owned(),
+            cluster: cluster_name.to_owned(),
             identity: cluster.id().map(|id| id.to_string()),
-            node: names.of(view.me),
-            serves: view.serves,
+            node: names.of(me),
+            serves: status.serves(),
             ring: RingReport {
                 epoch: ring.epoch().0,
                 fingerprint: format!("{:016x}", ring.version().fingerprint),
@@ -244,19 +247,13 @@ impl ClusterReport {
                 n: cluster.n,
                 owners: names.all(ring.owners()),
                 next_owners: ring.next_owners().map(|owners| names.all(owners)),
-                homes: homes(cluster).map(|list| names.all(list.homes())).collect(),
+                homes: (0..ring.partitions()).map(Partition).map(homes).collect(),
             },
             members,
             staged: changes(cluster, &cluster.staged.value),
             transfers: TransferReport { all, done },
         }
     }
-}
-
-/// Returns the preference list of each partition.
-fn homes(cluster: &Cluster) -> impl Iterator<Item = PreferenceList> {
-    let partitions = (0..cluster.ring.partitions()).map(Partition);
-    partitions.map(|partition| cluster.ring.partition_preference_list(partition, cluster.n))
 }
 
 /// Counts the partitions that each new home has to fetch in the current ring change.
@@ -278,30 +275,19 @@ fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
 
 fn member(
     cluster: &Cluster,
-    view: &LocalView,
     node: NodeId,
+    seen: &str,
     transfers: &BTreeMap<NodeId, TransferReport>,
 ) -> MemberReport {
     let member = &cluster.members[&node];
     let addresses = Addresses::parse(&member.contact.value.address);
     let owned = |owners: &[NodeId]| owners.iter().filter(|owner| **owner == node).count();
-    let seen = match () {
-        () if node == view.me => "self",
-        () if !member.status.is_active() => "-",
-        () if view.down.contains(&node) => "down",
-        () if view.suspected.contains(&node) => "suspected",
-        () if view.unheard.contains(&node) => "unheard",
-        () => "alive",
-    };
     MemberReport {
         name: Names(cluster).of(node),
         node_id: format!("{:016x}", node.0),
-        peer: addresses.as_ref().map(|addresses| addresses.peer.to_string()),
-        http: addresses.as_ref().and_then(|addresses| addresses.http.as_ref()).map(|http| http.to_string()),
-        https: addresses
-            .as_ref()
-            .and_then(|addresses| addresses.https.as_ref())
-            .map(|https| https.to_string()),
+        peer: addresses.as_ref().map(|it| it.peer.to_string()),
+        http: addresses.as_ref().and_then(|it| it.http.clone()).map(String::from),
+        https: addresses.and_then(|it| it.https).map(String::from),
         status: member.status.to_string(),
         weight: member.share.value.weight,
         zone: member.share.value.zone.clone(),

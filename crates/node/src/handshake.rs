@@ -94,18 +94,6 @@ struct ActiveBoot {
     is_proven: bool,
 }
 
-#[derive(Debug)]
-struct Refusal {
-    text: String,
-    occupied: Option<BootConflict>,
-}
-
-impl From<String> for Refusal {
-    fn from(text: String) -> Self {
-        Self { text, occupied: None }
-    }
-}
-
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
     #[error(transparent)]
@@ -197,19 +185,14 @@ impl Credentials {
         };
         send(writer, &hello).await?;
         let answer: Answer = receive(reader).await?;
-        match answer.version {
-            Some(version) if VERSIONS.contains(&version) => Ok(()),
-            Some(version) => Err(HandshakeError::Version(version)),
-            None => Err(match answer.occupied {
-                Some(ActiveBoot { store, life, is_proven }) => {
-                    let by = BootId { store: StoreId(store), life };
-                    HandshakeError::OwnNameInUse {
-                        occupied: BootConflict { by, is_proven },
-                        text: answer.refusal,
-                    }
-                }
-                None => HandshakeError::RefusedByPeer(answer.refusal),
-            }),
+        match (answer.version, answer.occupied) {
+            (Some(version), _) if VERSIONS.contains(&version) => Ok(()),
+            (Some(version), _) => Err(HandshakeError::Version(version)),
+            (None, Some(ActiveBoot { store, life, is_proven })) => {
+                let occupied = BootConflict { by: BootId { store: StoreId(store), life }, is_proven };
+                Err(HandshakeError::OwnNameInUse { occupied, text: answer.refusal })
+            }
+            (None, None) => Err(HandshakeError::RefusedByPeer(answer.refusal)),
         }
     }
 
@@ -225,40 +208,27 @@ impl Credentials {
         W: AsyncWrite + Unpin,
     {
         let hello: Hello = receive(reader).await?;
-        let admitted = self.admit(&hello, proof).map_err(Refusal::from);
-        match admitted.and_then(|version| self.check_boot(&hello).map(|()| version)) {
-            Ok(version) => {
-                send(writer, &Answer { version: Some(version), ..Answer::default() }).await?;
-                let boot = hello.boot();
-                Ok(Caller { name: hello.node, address: hello.address, boot })
+        let version = match self.admit(&hello, proof) {
+            Ok(version) => version,
+            Err(text) => {
+                send(writer, &Answer { refusal: text.clone(), ..Answer::default() }).await?;
+                return Err(HandshakeError::Refused(text));
             }
-            Err(Refusal { text, occupied }) => {
-                let by = |BootConflict { by, is_proven }| ActiveBoot {
-                    store: by.store.0,
-                    life: by.life,
-                    is_proven,
-                };
-                let answer = Answer { version: None, refusal: text.clone(), occupied: occupied.map(by) };
-                send(writer, &answer).await?;
-                Err(match occupied {
-                    Some(_) => HandshakeError::CallerNameInUse { node: NodeId::from_name(&hello.node), text },
-                    None => HandshakeError::Refused(text),
-                })
-            }
-        }
-    }
-
-    /// Refuses a caller if this node accepts messages from another process under the same name. Older releases do not
-    /// report their boot, so they are not checked.
-    fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
-        let Some(boot) = hello.boot() else { return Ok(()) };
-        self.callers.admit(NodeId::from_name(&hello.node), boot).map_err(|occupied| Refusal {
-            text: format!(
+        };
+        // Refuse the caller if this node accepts messages from another process under the same name. Older releases do not
+        // report their boot, so they are not checked.
+        let (node, boot) = (NodeId::from_name(&hello.node), hello.boot());
+        if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
+            let text = format!(
                 "another process runs as {:?} and is heard here; a copy of its data must not run beside it",
                 hello.node
-            ),
-            occupied: Some(occupied),
-        })
+            );
+            let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
+            send(writer, &Answer { version: None, refusal: text.clone(), occupied }).await?;
+            return Err(HandshakeError::CallerNameInUse { node, text });
+        }
+        send(writer, &Answer { version: Some(version), ..Answer::default() }).await?;
+        Ok(Caller { name: hello.node, address: hello.address, boot })
     }
 
     /// Returns the protocol version for this caller, or the reason to refuse it. The reason appears in the logs of both
@@ -288,9 +258,7 @@ impl Credentials {
         }
         Ok(version)
     }
-}
 
-impl Credentials {
     /// Refuses a node of another cluster with the same name.
     ///
     /// It only refuses if both sides are certain: each must know the settled identity of its cluster, and the caller's

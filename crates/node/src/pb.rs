@@ -27,30 +27,13 @@ use crate::tls::{Stream, Transport};
 
 use self::session::Session;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 enum RequestFailure {
-    Refused(Refusal),
-    Denied(Denial),
+    Refused(#[from] Refusal),
+    Denied(#[from] Denial),
     /// The client has disconnected, or reads nothing.
-    Disconnected(io::Error),
-}
-
-impl From<Refusal> for RequestFailure {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
-    }
-}
-
-impl From<Denial> for RequestFailure {
-    fn from(denial: Denial) -> Self {
-        Self::Denied(denial)
-    }
-}
-
-impl From<io::Error> for RequestFailure {
-    fn from(error: io::Error) -> Self {
-        Self::Disconnected(error)
-    }
+    Disconnected(#[from] io::Error),
 }
 
 /// Serves a connection until it ends. `tls` is for clients that start TLS.

@@ -179,10 +179,3 @@ impl PartitionReport {
         (0..).zip(partition_stats).filter(|(_, stats)| stats.records > 0).map(report).collect()
     }
 }
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PreflistItem {
-    pub partition: u32,
-    pub node: String,
-    pub is_home: bool,
-}

@@ -16,6 +16,7 @@ use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Node, Outbox, Output};
+use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::StoreHandle;
 use tokio::sync::{mpsc, oneshot};
@@ -29,13 +30,14 @@ use crate::peer_listener::PeerInput;
 use crate::peers::Peers;
 use crate::planted_bugs::PlantedBug;
 use crate::rejections::RejectionReport;
-use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, PreflistItem, Report};
+use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
+use crate::start::RunError;
 use crate::stop::StopSignal;
 use crate::types::TypeReport;
 
-pub(crate) use admin::{AdminCall, OperatorOp, OperatorRequest};
+pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 pub(crate) use listings::{ListingRequest, PartSender};
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
@@ -68,8 +70,8 @@ impl ClientCall {
 pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
     Cluster(oneshot::Sender<ClusterReport>),
-    Admin(OperatorRequest),
-    PreferenceList(Key, oneshot::Sender<Vec<PreflistItem>>),
+    Admin(OperatorOp, AdminSender),
+    PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
     /// The response is `None` if clients cannot use the type.
     Props(Owner, oneshot::Sender<Option<OwnerProps>>),
     Metadata(oneshot::Sender<Metadata>),
@@ -85,16 +87,6 @@ pub(crate) struct Inputs {
     pub completions: mpsc::UnboundedReceiver<Vec<StorageCompletion>>,
     pub requests: mpsc::Receiver<NodeRequest>,
     pub stop: StopSignal,
-}
-
-/// The reason why a node cannot continue.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum StopReason {
-    /// The store failed. It refuses every operation until a restart opens it again. Without this stop, the node would
-    /// answer every request at once with an error.
-    StoreFailed,
-    /// The store is an old copy.
-    Outdated { seen: u64, number: u64 },
 }
 
 pub(crate) struct Server {
@@ -118,7 +110,7 @@ pub(crate) struct Server {
     pub storage_requests: Vec<StorageRequest>,
     /// The results of reads that needed no thread of the store. The core gets them after the input that caused them.
     pub cached_reads: VecDeque<StorageCompletion>,
-    pub stop_reason: Option<StopReason>,
+    pub stop_reason: Option<RunError>,
     pub has_logged_ready: bool,
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
@@ -127,7 +119,7 @@ pub(crate) struct Server {
 impl Server {
     /// Runs until the stop signal, then finishes running requests for at most [`DRAIN_MAX`]. The function returns the
     /// store, so that the caller can close it.
-    pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, StopReason> {
+    pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
         // The store's first completion reports how much data it has. It must be the first input, because the core
         // compares the messages of peers with it.
@@ -176,7 +168,7 @@ impl Server {
             let failed = completions.iter().flatten().any(|it| *it == StorageCompletion::SyncFailed);
             completions.drain(..).flatten().for_each(|completion| self.input(Input::Storage(completion)));
             if failed {
-                return Err(StopReason::StoreFailed);
+                return Err(RunError::StoreFailed);
             }
             peer_inputs.drain(..).for_each(|input| self.on_peer_input(input));
             client_calls.drain(..).for_each(|client_call| self.on_client_call(client_call));
@@ -219,8 +211,10 @@ impl Server {
     fn on_node_request(&mut self, request: NodeRequest) {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
-            NodeRequest::Cluster(answer) => drop(answer.send(self.cluster_report())),
-            NodeRequest::Admin(request) => self.on_operator_request(request),
+            NodeRequest::Cluster(answer) => {
+                drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
+            }
+            NodeRequest::Admin(op, answer) => self.on_operator_request(op, answer),
             NodeRequest::PreferenceList(key, answer) => drop(answer.send(self.preference_list_of(&key))),
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),
             NodeRequest::Metadata(answer) => drop(answer.send(self.node.status().cluster().metadata.clone())),
@@ -289,7 +283,7 @@ impl Server {
                 }
                 Output::Event(event) => self.on_event(&event),
                 Output::StartOver { seen, number } => {
-                    self.stop_reason = Some(StopReason::Outdated { seen, number });
+                    self.stop_reason = Some(RunError::Outdated { seen, number });
                 }
             }
         }
@@ -309,7 +303,7 @@ impl Server {
     }
 
     /// Returns the preference list of `key`: its homes in order. Fallbacks replace the suspected homes.
-    fn preference_list_of(&self, key: &Key) -> Vec<PreflistItem> {
+    fn preference_list_of(&self, key: &Key) -> Vec<RpbBucketKeyPreflistItem> {
         let status = self.node.status();
         let (ring, n) = (&status.cluster().ring, status.effective_props(&Bucket::of(key)).n);
         let first = ring.partition(key.token()).index();
@@ -323,8 +317,8 @@ impl Server {
             let steps = steps.unwrap_or(place);
             let is_home = !suspected.contains(home);
             let node = if is_home { *home } else { *fallbacks.next()? };
-            let partition = u32::try_from((first + steps) % owners.len()).ok()?;
-            Some(PreflistItem { partition, node: self.riak_name(node), is_home })
+            let partition = i64::try_from((first + steps) % owners.len()).ok()?;
+            Some(RpbBucketKeyPreflistItem { partition, node: self.riak_name(node).into(), primary: is_home })
         };
         list.homes().iter().enumerate().filter_map(item).collect()
     }
@@ -380,6 +374,7 @@ impl Server {
         let name = |node: NodeId| self.peers.name(node);
         let names = |nodes: Vec<NodeId>| nodes.into_iter().map(name).collect();
         let member = status.cluster().status(status.node());
+        let hint_report = |(home, HintTotal { keys, bytes })| HintReport { home: name(home), keys, bytes };
         Report {
             about: self.about.clone(),
             serves: status.serves(),
@@ -391,11 +386,7 @@ impl Server {
             storage_in_flight: status.storage_in_flight(),
             suspected: names(status.suspected()),
             down: names(status.down()),
-            hints: status
-                .hints()
-                .into_iter()
-                .map(|(home, HintTotal { keys, bytes })| HintReport { home: name(home), keys, bytes })
-                .collect(),
+            hints: status.hints().into_iter().map(hint_report).collect(),
             hints_idle: status.hints_idle(),
             anti_entropy_idle: status.anti_entropy_idle(),
             keys_repaired: status.keys_repaired(),

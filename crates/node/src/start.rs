@@ -36,7 +36,7 @@ use crate::report::NodeInfo;
 use crate::runtime::{self, Clock, JoinSet};
 use crate::saved_cluster::SavedCluster;
 use crate::security::{Gate, SharedPolicy};
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, StopReason};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
 use crate::stop::StopSignal;
 use crate::tls::{Certificates, Transport};
 
@@ -77,7 +77,8 @@ impl StartError {
 /// The reason why a running node stopped without a request to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The store failed. Everything that was acknowledged is durable. A restart opens the store again.
+    /// The store failed. Everything that was acknowledged is durable. The store refuses every operation until a restart
+    /// opens it again, so a node that went on would answer every request at once with an error.
     #[error("the store failed")]
     StoreFailed,
     /// The data directory is an old copy: peers have seen a later boot of this store. The copy may contain data that
@@ -102,7 +103,7 @@ pub struct RunningNode {
     pub peer: SocketAddr,
     stop: watch::Sender<bool>,
     server_stop: watch::Sender<bool>,
-    server: JoinHandle<Result<StoreHandle, StopReason>>,
+    server: JoinHandle<Result<StoreHandle, RunError>>,
     clients: JoinHandle<()>,
     /// The task that accepts connections from peers. The tasks that send messages to peers belong to the server task.
     listener: JoinHandle<()>,
@@ -430,11 +431,10 @@ impl RunningNode {
     }
 }
 
-fn run_error(result: Result<Result<StoreHandle, StopReason>, JoinError>) -> RunError {
+fn run_error(result: Result<Result<StoreHandle, RunError>, JoinError>) -> RunError {
     match result {
         Ok(Ok(_)) => RunError::Broken("it stopped without being told to".to_owned()),
-        Ok(Err(StopReason::StoreFailed)) => RunError::StoreFailed,
-        Ok(Err(StopReason::Outdated { seen, number })) => RunError::Outdated { seen, number },
+        Ok(Err(error)) => error,
         Err(error) => RunError::Broken(error.to_string()),
     }
 }

@@ -1,13 +1,12 @@
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_riak::pb::message::{
-    RpbBucketKeyPreflistItem, RpbDelReq, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetReq,
-    RpbGetResp, RpbPutReq, RpbPutResp,
+    RpbDelReq, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetReq, RpbGetResp, RpbPutReq,
+    RpbPutResp,
 };
 use cartwheel_riak::pb::{Delete, Get, Put, Refusal, key_of, request_id};
 
 use crate::client_api::{ClientApi, new_request_id};
-use crate::report::PreflistItem;
 use crate::server::NodeRequest;
 
 pub(super) async fn get(api: &ClientApi, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
@@ -48,13 +47,7 @@ pub(super) async fn preflist(
 ) -> Result<RpbGetBucketKeyPreflistResp, Refusal> {
     let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
     let preflist = api.send_request(|answer| NodeRequest::PreferenceList(key, answer)).await;
-    let preflist = preflist.map_err(|refused| Refusal::Other(refused.message))?;
-    let item = |PreflistItem { partition, node, is_home }| RpbBucketKeyPreflistItem {
-        partition: i64::from(partition),
-        node: Bytes::from(node),
-        primary: is_home,
-    };
-    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.into_iter().map(item).collect() })
+    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(|refused| Refusal::Other(refused.message))? })
 }
 
 /// Returns the request id that the client has chosen, or a new one. A client that repeats a request must send the same

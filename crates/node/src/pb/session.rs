@@ -45,14 +45,6 @@ enum NextAction {
     End(ConnectionEnd),
 }
 
-enum LoginState {
-    NeedsTls,
-    NeedsLogin,
-    LoggedIn(Principal),
-    /// The user could no longer log in, for this reason.
-    Rejected(String),
-}
-
 impl<'a> Session<'a> {
     pub fn new(client: ClientConnection, tls: &'a Transport) -> Self {
         Self { client, tls, client_id: Bytes::from_static(&[0; 4]), user: None, failed_logins: 0 }
@@ -206,29 +198,19 @@ impl<'a> Session<'a> {
         frame: &Frame,
         out: &mut ResponseWriter<'_>,
     ) -> Result<NextAction, RequestFailure> {
-        let principal = match (self.login_state(), frame.code) {
-            (LoginState::NeedsTls, code::START_TLS) if self.tls.has_tls() => {
-                out.send_bare(code::START_TLS);
-                return Ok(NextAction::StartTls);
-            }
-            (LoginState::NeedsTls, code::START_TLS) => {
-                return Err(
-                    Refusal::Other("STARTTLS: this node has no certificate (client_tls)".to_owned()).into()
-                );
-            }
-            (LoginState::NeedsTls, _) => return Err(Refusal::TlsRequired.into()),
-            (LoginState::NeedsLogin, code::AUTH_REQ) => return self.log_in(frame, out).await,
-            (LoginState::NeedsLogin, _) => return Err(Refusal::Unauthenticated.into()),
-            (LoginState::Rejected(reason), _) => {
-                out.send(&Refusal::Unauthenticated.message()).await?;
-                return Ok(NextAction::End(ConnectionEnd::Rejected(reason)));
-            }
-            (LoginState::LoggedIn(_), code::START_TLS) => return Err(Refusal::NoSecurity.into()),
-            (LoginState::LoggedIn(_), code::AUTH_REQ) => {
-                return Err(Refusal::UnknownCode(code::AUTH_REQ).into());
-            }
-            (LoginState::LoggedIn(principal), _) => principal,
+        let ClientConnection { api, origin, .. } = &self.client;
+        let principal = match (&mut self.user, frame.code) {
+            _ if !api.gate.is_on() => Principal::Anybody,
+            _ if origin.proof == Proof::NoTls => return Ok(self.answer_before_tls(frame, out)?),
+            (None, code::AUTH_REQ) => return self.log_in(frame, out).await,
+            (None, _) => return Err(Refusal::Unauthenticated.into()),
+            (Some(user), _) => api.gate.principal(origin, user).map_err(Denial::unauthenticated)?,
         };
+        match frame.code {
+            code::START_TLS => return Err(Refusal::NoSecurity.into()),
+            code::AUTH_REQ => return Err(Refusal::UnknownCode(code::AUTH_REQ).into()),
+            _ => {}
+        }
         match Request::read(frame.clone())? {
             Request::GetClientId => {
                 out.send(&RpbGetClientIdResp { client_id: self.client_id.clone() }).await?;
@@ -241,23 +223,20 @@ impl<'a> Session<'a> {
             Request::SetClientId(_) => {
                 return Err(Refusal::Other(format!("client id: at most {CLIENT_ID_BYTES_MAX} bytes")).into());
             }
-            request => {
-                dispatch::run(&self.client.api, (&principal, &self.client.origin), request, out).await?;
-            }
+            request => dispatch::run(api, (&principal, origin), request, out).await?,
         }
         Ok(NextAction::Request)
     }
 
-    fn login_state(&mut self) -> LoginState {
-        match (self.client.api.gate.is_on(), &self.client.origin.proof, &mut self.user) {
-            (false, ..) => LoginState::LoggedIn(Principal::Anybody),
-            (true, Proof::NoTls, _) => LoginState::NeedsTls,
-            (true, _, None) => LoginState::NeedsLogin,
-            (true, _, Some(user)) => match self.client.api.gate.principal(&self.client.origin, user) {
-                Ok(principal) => LoginState::LoggedIn(principal),
-                Err(reason) => LoginState::Rejected(reason),
-            },
+    fn answer_before_tls(&self, frame: &Frame, out: &mut ResponseWriter<'_>) -> Result<NextAction, Refusal> {
+        if frame.code != code::START_TLS {
+            return Err(Refusal::TlsRequired);
         }
+        if !self.tls.has_tls() {
+            return Err(Refusal::Other("STARTTLS: this node has no certificate (client_tls)".to_owned()));
+        }
+        out.send_bare(code::START_TLS);
+        Ok(NextAction::StartTls)
     }
 
     async fn log_in(

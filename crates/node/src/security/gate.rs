@@ -36,10 +36,17 @@ pub(crate) struct Origin {
 }
 
 /// The reason for refusing a request: the error for the client, and the reason for the log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
 pub(crate) struct Denial {
     pub refusal: Refusal,
     pub reason: String,
+}
+
+impl Denial {
+    pub fn unauthenticated(reason: String) -> Self {
+        Self { refusal: Refusal::Unauthenticated, reason }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -134,7 +141,7 @@ impl Gate {
         }
         match self.identify(&policy, origin, headers).await {
             Ok(name) => Ok(Principal::User { name, policy }),
-            Err(LoginError::Rejected(reason)) => Err(Denial { refusal: Refusal::Unauthenticated, reason }),
+            Err(LoginError::Rejected(reason)) => Err(Denial::unauthenticated(reason)),
             Err(LoginError::TooManyChecks) => {
                 Err(Denial { refusal: Refusal::TooManyPasswordChecks, reason: TOO_MANY_CHECKS.to_owned() })
             }

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use cartwheel_riak::http::Refusal;
-
 use super::access::Access;
 use super::gate::{Denial, Gate, Login, Origin, Principal};
 
@@ -29,13 +27,13 @@ impl Reauthorization {
 
     /// Checks that the user could still log in, and still has the permission.
     pub fn check(&mut self) -> Result<(), Denial> {
-        let unauthenticated = |reason| Denial { refusal: Refusal::Unauthenticated, reason };
         match &mut self.login {
             Some(login) => {
-                self.gate.principal(&self.origin, login).map_err(unauthenticated)?.authorize(&self.access)
+                let principal = self.gate.principal(&self.origin, login).map_err(Denial::unauthenticated)?;
+                principal.authorize(&self.access)
             }
             None if self.gate.is_on() => {
-                Err(unauthenticated("security was turned on after this request had begun".to_owned()))
+                Err(Denial::unauthenticated("security was turned on after this request had begun".to_owned()))
             }
             None => Ok(()),
         }

@@ -5,19 +5,13 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 use tokio::sync::oneshot;
 
 use super::Server;
-use crate::cluster::{
-    AdminAnswer, AdminError, ChangeReport, ClusterReport, CommitRequest, LocalView, fingerprint, refusal,
-};
+use crate::cluster::{AdminAnswer, AdminError, ChangeReport, CommitRequest, fingerprint, refusal};
 use crate::security::{self, SecurityRequest};
 
 /// A commit waits for the disk, but an operator rarely has more than one running.
 const CALLS_MAX: usize = 256;
 
-#[derive(Debug)]
-pub(crate) struct OperatorRequest {
-    pub op: OperatorOp,
-    pub answer: oneshot::Sender<Result<AdminAnswer, AdminError>>,
-}
+pub(crate) type AdminSender = oneshot::Sender<Result<AdminAnswer, AdminError>>;
 
 #[derive(Debug)]
 pub(crate) enum OperatorOp {
@@ -35,12 +29,12 @@ impl From<AdminOp> for OperatorOp {
 }
 
 pub(crate) struct AdminCall {
-    answer: oneshot::Sender<Result<AdminAnswer, AdminError>>,
+    answer: AdminSender,
     staged: Option<ChangeReport>,
 }
 
 impl Server {
-    pub(super) fn on_operator_request(&mut self, OperatorRequest { op, answer }: OperatorRequest) {
+    pub(super) fn on_operator_request(&mut self, op: OperatorOp, answer: AdminSender) {
         match self.to_admin_op(op) {
             Ok((op, staged)) => {
                 let call = self.next_call();
@@ -92,18 +86,5 @@ impl Server {
             AdminAnswer::of(cluster, plan.as_ref(), problem.map(refused))
         });
         drop(answer.send(response));
-    }
-
-    pub(super) fn cluster_report(&self) -> ClusterReport {
-        let status = self.node.status();
-        let view = LocalView {
-            cluster_name: &self.about.cluster,
-            me: status.node(),
-            serves: status.serves(),
-            suspected: &status.suspected(),
-            unheard: &status.unheard(),
-            down: &status.down(),
-        };
-        ClusterReport::of(status.cluster(), &view)
     }
 }
