@@ -38,28 +38,19 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Clients of a starting node wait for this time before the node refuses their requests.
 const OPENING_PATIENCE: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Retries {
-    next: Duration,
-    last_pause_end: Option<Instant>,
-}
-
-impl Default for Retries {
-    fn default() -> Self {
-        Self { next: RETRY_MIN, last_pause_end: None }
-    }
+    /// The length and the end of the last pause.
+    last: Option<(Duration, Instant)>,
 }
 
 impl Retries {
     /// Returns the pause after a failure at `now`. Each pause is longer than the last one, unless the node has worked
     /// for a while in between.
     pub fn pause(&mut self, now: Instant) -> Duration {
-        if self.last_pause_end.is_some_and(|last_pause_end| now - last_pause_end > RECOVERED_AFTER) {
-            self.next = RETRY_MIN;
-        }
-        let pause = self.next;
-        self.next = (pause * 2).min(RETRY_MAX);
-        self.last_pause_end = Some(now + pause);
+        let recent = self.last.filter(|(_, end)| now - *end <= RECOVERED_AFTER);
+        let pause = recent.map_or(RETRY_MIN, |(length, _)| (length * 2).min(RETRY_MAX));
+        self.last = Some((pause, now + pause));
         pause
     }
 }

@@ -37,7 +37,6 @@ impl Drop for Link {
 
 pub(crate) struct Peers {
     me: NodeId,
-    my_name: String,
     links: BTreeMap<NodeId, Link>,
     roster: Roster,
     credentials: Arc<Credentials>,
@@ -58,7 +57,6 @@ impl Peers {
         let file = &settings.file;
         let mut peers = Self {
             me: settings.core.node,
-            my_name: file.node.clone(),
             links: BTreeMap::new(),
             roster: Roster::default(),
             credentials,
@@ -170,7 +168,7 @@ impl Peers {
 
     pub fn name(&self, node: NodeId) -> String {
         match self.links.get(&node) {
-            _ if node == self.me => self.my_name.clone(),
+            _ if node == self.me => self.credentials.node.clone(),
             Some(link) => link.peer.name.clone(),
             None => node.to_string(),
         }

@@ -19,13 +19,8 @@ pub(super) struct PasswordChecks {
     queue: Arc<Mutex<Queue>>,
 }
 
-#[derive(Default)]
-struct Queue {
-    total: usize,
-    by_address: BTreeMap<IpAddr, usize>,
-    /// The results of the checks in the queue, by their codes.
-    results: BTreeMap<Vec<u8>, CheckResult>,
-}
+/// The checks by their codes, each with the address of its client and its result.
+type Queue = BTreeMap<Vec<u8>, (IpAddr, CheckResult)>;
 
 /// The result of a check: whether the password is correct. It is `None` until the check has finished. The sender
 /// disappears without a result if the check was given up.
@@ -40,7 +35,6 @@ pub(super) enum QueuedCheck {
 
 pub(super) struct QueuePlace {
     queue: Arc<Mutex<Queue>>,
-    address: IpAddr,
     code: Vec<u8>,
     result: watch::Sender<Option<bool>>,
 }
@@ -53,23 +47,16 @@ impl PasswordChecks {
     /// Returns `None` if the queue is full. Checks with the same `code` have the same result.
     pub fn enqueue(&self, address: IpAddr, code: &[u8]) -> Option<QueuedCheck> {
         let mut queue = lock(&self.queue);
-        if let Some(result) = queue.results.get(code) {
+        if let Some((_, result)) = queue.get(code) {
             return Some(QueuedCheck::Shared(result.clone()));
         }
-        let of_address = queue.by_address.get(&address).copied().unwrap_or(0);
-        if queue.total >= QUEUED_MAX || of_address >= PER_ADDRESS_MAX {
+        let of_address = queue.values().filter(|(from, _)| *from == address).count();
+        if queue.len() >= QUEUED_MAX || of_address >= PER_ADDRESS_MAX {
             return None;
         }
-        queue.by_address.insert(address, of_address + 1);
-        queue.total += 1;
         let (result, receiver) = watch::channel(None);
-        queue.results.insert(code.to_vec(), receiver);
-        Some(QueuedCheck::New(QueuePlace {
-            queue: Arc::clone(&self.queue),
-            address,
-            code: code.to_vec(),
-            result,
-        }))
+        queue.insert(code.to_vec(), (address, receiver));
+        Some(QueuedCheck::New(QueuePlace { queue: Arc::clone(&self.queue), code: code.to_vec(), result }))
     }
 
     /// Waits until the check may run. It counts as running until the returned value is dropped.
@@ -87,15 +74,7 @@ impl QueuePlace {
 
 impl Drop for QueuePlace {
     fn drop(&mut self) {
-        let mut queue = lock(&self.queue);
-        queue.results.remove(&self.code);
-        queue.total -= 1;
-        if let Some(of_address) = queue.by_address.get_mut(&self.address) {
-            *of_address -= 1;
-            if *of_address == 0 {
-                queue.by_address.remove(&self.address);
-            }
-        }
+        lock(&self.queue).remove(&self.code);
     }
 }
 
@@ -142,7 +121,6 @@ mod tests {
             .collect();
         assert!(enqueue(&checks, address(100)).is_none());
         drop(all);
-        let queue = lock(&checks.queue);
-        assert_eq!((queue.total, queue.by_address.len(), queue.results.len()), (0, 0, 0));
+        assert!(lock(&checks.queue).is_empty());
     }
 }
