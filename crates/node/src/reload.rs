@@ -4,7 +4,7 @@
 //! content. An operator may replace several files one after the other, so invalid content is logged only if it is still
 //! there at the next check.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -16,6 +16,14 @@ pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct FileContent {
     pub path: PathBuf,
     pub bytes: Vec<u8>,
+}
+
+impl FileContent {
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let bytes =
+            std::fs::read(path).map_err(|error| format!("{}: cannot be read: {error}", path.display()))?;
+        Ok(Self { path: path.to_owned(), bytes })
+    }
 }
 
 type Parser<T> = Box<dyn Fn(&[FileContent], Option<&T>) -> Result<T, String> + Send + Sync>;
@@ -110,11 +118,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
 }
 
 fn read(paths: &[PathBuf]) -> Result<Vec<FileContent>, String> {
-    let read = |path: &PathBuf| match std::fs::read(path) {
-        Ok(bytes) => Ok(FileContent { path: path.clone(), bytes }),
-        Err(error) => Err(format!("{}: cannot be read: {error}", path.display())),
-    };
-    paths.iter().map(read).collect()
+    paths.iter().map(|path| FileContent::read(path)).collect()
 }
 
 fn fingerprint(files: &[FileContent]) -> u64 {

@@ -28,8 +28,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::Response;
 use super::body::RequestBody;
+use super::{Response, pages};
 use crate::client_api::{BodyLimits, ClientApi};
 use crate::cluster::AdminError;
 use crate::report::{BackupReport, BackupRequest, PartitionReport, Report};
@@ -219,10 +219,7 @@ fn render(status: StatusCode, value: &impl Serialize) -> Response {
     // Serialization could only fail for maps whose keys are not text, and there are none.
     let mut body = serde_json::to_vec_pretty(value).unwrap_or_default();
     body.push(b'\n');
-    let mut response = Response::new(body.into());
-    *response.status_mut() = status;
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
+    pages::render(status, pages::JSON, body)
 }
 
 fn not_allowed(allow: &str) -> Response {

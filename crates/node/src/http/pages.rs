@@ -23,7 +23,7 @@ use crate::security::Action;
 use crate::server::NodeRequest;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-const JSON: HeaderValue = HeaderValue::from_static("application/json");
+pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Returns what a request for one of these pages does. Riak shows `/stats` to every client that may connect, and its
 /// clients read the version there.
@@ -43,10 +43,10 @@ fn is_read(head: &Parts) -> bool {
 impl ClientApi {
     pub(super) async fn page(&self, head: &Parts) -> Response {
         if !is_read(head) {
-            return render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "allowed is GET\n".to_owned());
+            return render(StatusCode::METHOD_NOT_ALLOWED, TEXT, "allowed is GET\n");
         }
         let page = match head.uri.path() {
-            "/health" => Ok(render(StatusCode::OK, TEXT, "ok\n".to_owned())),
+            "/health" => Ok(render(StatusCode::OK, TEXT, "ok\n")),
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
             _ => self.riak_stats().await,
@@ -59,7 +59,7 @@ impl ClientApi {
     async fn ready(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         if report.serves {
-            return Ok(render(StatusCode::OK, TEXT, "ready\n".to_owned()));
+            return Ok(render(StatusCode::OK, TEXT, "ready\n"));
         }
         let why = report.held_back.clone().unwrap_or_else(|| explain_status(&report));
         let why = format!("takes no requests: {why}\n");
@@ -88,8 +88,8 @@ fn explain_status(report: &Report) -> String {
     }
 }
 
-fn render(status: StatusCode, content_type: HeaderValue, text: String) -> Response {
-    let mut response = Response::new(Bytes::from(text));
+pub(super) fn render(status: StatusCode, content_type: HeaderValue, body: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(body.into());
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, content_type);
     response

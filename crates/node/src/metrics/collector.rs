@@ -46,15 +46,12 @@ impl ReportCollector {
     fn status(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let Self(it) = self;
         let flag = |holds: bool| u64::from(holds) as f64;
-        out.gauges(
-            "build_info",
-            "1; which release this is",
-            [(vec![("version", env!("CARGO_PKG_VERSION").to_owned())], 1.0)],
-        )?;
-        out.gauges(
+        let version = vec![("version", env!("CARGO_PKG_VERSION").to_owned())];
+        out.family("build_info", "1; which release this is", [(version, ConstGauge::new(1.0))])?;
+        out.family(
             "member_info",
             "1; how this node stands in its cluster, and the state of the ring that it goes by",
-            [(vec![("status", it.member.clone()), ("ring", it.ring.clone())], 1.0)],
+            [(vec![("status", it.member.clone()), ("ring", it.ring.clone())], ConstGauge::new(1.0))],
         )?;
         for (name, help, value) in [
             ("serves", SERVES_HELP, flag(it.serves)),
@@ -85,17 +82,10 @@ impl ReportCollector {
     fn hints_and_transfers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let Self(it) = self;
         let home = |home: &str| vec![("home", home.to_owned())];
-        let hints = || it.hints.iter();
-        out.gauges(
-            "hints",
-            "Keys kept for another node",
-            hints().map(|hint| (home(&hint.home), hint.keys as f64)),
-        )?;
-        out.gauges(
-            "hints_bytes",
-            "Bytes of their values",
-            hints().map(|hint| (home(&hint.home), hint.bytes as f64)),
-        )?;
+        let keys = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
+        out.family("hints", "Keys kept for another node", keys)?;
+        let bytes = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
+        out.family("hints_bytes", "Bytes of their values", bytes)?;
         for (name, help, value) in [
             ("handoff_partitions_open", "Partitions that may hold what belongs elsewhere", it.handoff_open),
             (
@@ -125,21 +115,13 @@ impl ReportCollector {
     fn peers(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let peer = |name: &str| vec![("peer", name.to_owned())];
         let peers = || self.0.peers.iter();
-        out.gauges(
-            "peer_queue_messages",
-            "Messages that wait for a peer",
-            peers().map(|it| (peer(&it.name), it.queued as f64)),
-        )?;
-        out.counters(
-            "peer_dropped_messages",
-            "Messages dropped: too many waited, or the peer could not be reached",
-            peers().map(|it| (peer(&it.name), it.dropped)),
-        )?;
-        out.counters(
-            "peer_connects",
-            "Connections made to a peer",
-            peers().map(|it| (peer(&it.name), it.connects)),
-        )
+        let queued = peers().map(|it| (peer(&it.name), ConstGauge::new(it.queued as f64)));
+        out.family("peer_queue_messages", "Messages that wait for a peer", queued)?;
+        let dropped = peers().map(|it| (peer(&it.name), ConstCounter::new(it.dropped)));
+        let help = "Messages dropped: too many waited, or the peer could not be reached";
+        out.family("peer_dropped_messages", help, dropped)?;
+        let connects = peers().map(|it| (peer(&it.name), ConstCounter::new(it.connects)));
+        out.family("peer_connects", "Connections made to a peer", connects)
     }
 
     fn counters(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
@@ -159,41 +141,21 @@ struct MetricEncoder<'a>(DescriptorEncoder<'a>);
 
 impl MetricEncoder<'_> {
     fn gauge(&mut self, name: &str, help: &str, value: f64) -> fmt::Result {
-        ConstGauge::new(value).encode(self.0.encode_descriptor(name, help, None, ConstGauge::<f64>::TYPE)?)
+        ConstGauge::new(value).encode(self.0.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
 
     fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        ConstCounter::new(value).encode(self.0.encode_descriptor(
-            name,
-            help,
-            None,
-            ConstCounter::<u64>::TYPE,
-        )?)
+        ConstCounter::new(value).encode(self.0.encode_descriptor(name, help, None, MetricType::Counter)?)
     }
 
-    fn gauges(
+    /// Encodes one series for each set of labels.
+    fn family<M: EncodeMetric + TypedMetric>(
         &mut self,
         name: &str,
         help: &str,
-        values: impl IntoIterator<Item = (Labels, f64)>,
+        series: impl IntoIterator<Item = (Labels, M)>,
     ) -> fmt::Result {
-        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (labels, value) in values {
-            ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
-        }
-        Ok(())
-    }
-
-    fn counters(
-        &mut self,
-        name: &str,
-        help: &str,
-        values: impl IntoIterator<Item = (Labels, u64)>,
-    ) -> fmt::Result {
-        let mut family = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
-        for (labels, value) in values {
-            ConstCounter::new(value).encode(family.encode_family(&labels)?)?;
-        }
-        Ok(())
+        let mut family = self.0.encode_descriptor(name, help, None, M::TYPE)?;
+        series.into_iter().try_for_each(|(labels, metric)| metric.encode(family.encode_family(&labels)?))
     }
 }

@@ -1,13 +1,13 @@
 //! Reads the file with users and grants. The file is TOML. Unknown keys are errors. Every error is a single line that
 //! names the file, the problem and the allowed values.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cartwheel_toml::Mistake;
 use ipnet::IpNet;
 use serde::Deserialize;
 
-use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
+use super::policy::{Grantee, Method, Policy, Scope, Source, User};
 use super::shared::ALL;
 use crate::config::with_line;
 use crate::reload::FileContent;
@@ -88,11 +88,11 @@ impl SecurityFile {
         for UserEntry { name, password, groups } in self.users {
             let password = password.map(|hash| hash.parse()).transpose();
             let password = password.map_err(|why| format!("user {name:?}: password: {why}"))?;
-            check_new_name("user", &name, &policy.users, &policy.groups)?;
+            check_new_name("user", &name, &policy)?;
             policy.users.insert(name, User { password, groups });
         }
         for GroupEntry { name, groups } in self.groups {
-            check_new_name("group", &name, &policy.users, &policy.groups)?;
+            check_new_name("group", &name, &policy)?;
             policy.groups.insert(name, groups);
         }
         check_groups(&policy)?;
@@ -105,8 +105,11 @@ impl SecurityFile {
         for grant in self.grants {
             grant.add_to(&mut policy)?;
         }
-        for mistake in mistakes(&policy) {
-            tracing::warn!(mistake, "a grant in the file with users is not what it seems");
+        // Grants that allow less than they seem to are not errors, because earlier releases accepted them.
+        for ((_, scope), permissions) in &policy.grants {
+            for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
+                tracing::warn!(mistake, "a grant in the file with users is not what it seems");
+            }
         }
         Ok(policy)
     }
@@ -129,25 +132,12 @@ impl GrantEntry {
     }
 }
 
-/// Describes grants that allow less than they seem to. They are not errors, because earlier releases accepted them.
-fn mistakes(policy: &Policy) -> impl Iterator<Item = String> {
-    let of_scope = |scope, permissions: &BTreeSet<Permission>| {
-        permissions.iter().filter_map(|permission| permission.mistake_in(scope)).collect::<Vec<_>>()
-    };
-    policy.grants.iter().flat_map(move |((_, scope), permissions)| of_scope(scope, permissions))
-}
-
 /// Checks the name of a new user or group. It must not be in use, and must not be a reserved word.
-pub(super) fn check_new_name(
-    what: &str,
-    name: &str,
-    users: &BTreeMap<String, User>,
-    groups: &BTreeMap<String, BTreeSet<String>>,
-) -> Result<(), String> {
+pub(super) fn check_new_name(what: &str, name: &str, policy: &Policy) -> Result<(), String> {
     match name {
         "" | ALL | "any" => Err(format!("{what}: {name:?} is no name that a user or a group may have")),
         _ if name.contains(':') => Err(format!("{what}: {name:?}: a colon cannot be said in a request")),
-        _ if users.contains_key(name) || groups.contains_key(name) => {
+        _ if policy.users.contains_key(name) || policy.groups.contains_key(name) => {
             Err(format!("{what}: {name:?} occurs twice; users and groups have one name each"))
         }
         _ => Ok(()),
@@ -178,6 +168,7 @@ fn parse_grantee(name: String, key: &str, known: impl FnOnce(&str) -> bool) -> R
 mod tests {
     use cartwheel_core::membership::Bucket;
 
+    use super::super::policy::Permission;
     use super::*;
 
     const GOOD: &str = r#"

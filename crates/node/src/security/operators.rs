@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::file::check_new_name;
 use super::password::PasswordHash;
-use super::policy::{Permission, Policy, Scope, means_any_type};
+use super::policy::{Permission, Policy, Scope, User, means_any_type};
 use super::shared::{ALL, Entry, RoleValue, SourceValue, entries, method, policy_of};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,11 +125,11 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
     match request {
         SecurityRequest::Enable => draft.set(&Entry::Enabled, &true),
         SecurityRequest::Disable => draft.set(&Entry::Enabled, &false),
-        SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, RoleOperation::Add)?,
-        SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, RoleOperation::Alter)?,
+        SecurityRequest::AddUser(role) => draft.set_role(Entry::User, role, Draft::check_new_name)?,
+        SecurityRequest::AlterUser(role) => draft.set_role(Entry::User, role, Draft::check_exists)?,
         SecurityRequest::DelUser(role) => draft.delete_role(&Entry::User(role.name))?,
-        SecurityRequest::AddGroup(role) => draft.set_role(Entry::Group, role, RoleOperation::Add)?,
-        SecurityRequest::AlterGroup(role) => draft.set_role(Entry::Group, role, RoleOperation::Alter)?,
+        SecurityRequest::AddGroup(role) => draft.set_role(Entry::Group, role, Draft::check_new_name)?,
+        SecurityRequest::AlterGroup(role) => draft.set_role(Entry::Group, role, Draft::check_exists)?,
         SecurityRequest::DelGroup(role) => draft.delete_role(&Entry::Group(role.name))?,
         SecurityRequest::AddSource { users, cidr, method } => draft.add_source(&users, &cidr, &method)?,
         SecurityRequest::DelSource { users, cidr } => draft.delete_source(&users, &cidr)?,
@@ -137,12 +137,6 @@ pub(crate) fn changes(metadata: &Metadata, request: SecurityRequest) -> Result<C
         SecurityRequest::Revoke(grant) => draft.revoke(&grant)?,
     }
     Ok(draft.changes)
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum RoleOperation {
-    Add,
-    Alter,
 }
 
 struct Draft {
@@ -174,16 +168,13 @@ impl Draft {
         &mut self,
         kind: fn(String) -> Entry,
         Role { name, password_hash, groups }: Role,
-        operation: RoleOperation,
+        check_name: fn(&Self, &Entry) -> Result<(), String>,
     ) -> Result<(), String> {
         let entry = kind(name);
         if matches!(entry, Entry::Group(_)) && password_hash.is_some() {
             return Err("groups have no passwords".to_owned());
         }
-        match operation {
-            RoleOperation::Alter => self.check_exists(&entry)?,
-            RoleOperation::Add => self.check_new_name(&entry)?,
-        }
+        check_name(self, &entry)?;
         check_known("Group(s)", groups.iter().flatten(), |group| self.has_group(group))?;
         let mut value = self.value_of(&entry);
         if let Some(hash) = password_hash {
@@ -219,7 +210,7 @@ impl Draft {
         if name.contains(['/', ',']) {
             return Err("Illegal character(s) in name".to_owned());
         }
-        check_new_name(what, name, &BTreeMap::new(), &BTreeMap::new())
+        check_new_name(what, name, &Policy::default())
     }
 
     /// Deletes a user or a group with its sources and grants, and removes it from all groups.
@@ -360,25 +351,14 @@ impl SecurityReport {
             groups: groups.clone(),
             has_password,
         };
-        let mut report = Self {
-            enabled: policy.enabled == Some(true),
-            enabled_here: effective.enabled == Some(true),
-            has_file,
-            admins: effective.users_allowed(Permission::Admin, &Scope::Any),
-            users: policy
-                .users
-                .iter()
-                .map(|(name, user)| role(name, &user.groups, user.password.is_some()))
-                .collect(),
-            groups: policy.groups.iter().map(|(name, groups)| role(name, groups, false)).collect(),
-            ..Self::default()
-        };
+        let user_report = |(name, user): (&String, &User)| role(name, &user.groups, user.password.is_some());
+        let mut sources = Vec::new();
         let mut grants: BTreeMap<(String, Scope), (BTreeSet<String>, Vec<String>)> = BTreeMap::new();
         for (entry, value) in entries(metadata) {
             match entry {
                 Entry::Source(user, cidr) => {
                     if let Ok(SourceValue { method }) = serde_json::from_slice(&value) {
-                        report.sources.push(SourceReport { user, cidr: cidr.to_string(), method });
+                        sources.push(SourceReport { user, cidr: cidr.to_string(), method });
                     }
                 }
                 Entry::Grant(role, permission, scope) => {
@@ -390,14 +370,20 @@ impl SecurityReport {
                 Entry::Enabled | Entry::User(_) | Entry::Group(_) => {}
             }
         }
-        report.grants = grants
-            .into_iter()
-            .map(|((role, scope), (permissions, mistakes))| {
-                let (bucket_type, bucket) = scope.names();
-                GrantReport { role, bucket_type, bucket, permissions, mistakes }
-            })
-            .collect();
-        report
+        let grant_report = |((role, scope), (permissions, mistakes)): ((String, Scope), _)| {
+            let (bucket_type, bucket) = scope.names();
+            GrantReport { role, bucket_type, bucket, permissions, mistakes }
+        };
+        Self {
+            enabled: policy.enabled == Some(true),
+            enabled_here: effective.enabled == Some(true),
+            has_file,
+            admins: effective.users_allowed(Permission::Admin, &Scope::Any),
+            users: policy.users.iter().map(user_report).collect(),
+            groups: policy.groups.iter().map(|(name, groups)| role(name, groups, false)).collect(),
+            sources,
+            grants: grants.into_iter().map(grant_report).collect(),
+        }
     }
 }
 

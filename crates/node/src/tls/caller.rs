@@ -27,7 +27,7 @@ impl CallerTls {
     /// `ca` is the authority's certificate in PEM. `identity` is a certificate with its key, if the client has one. An
     /// error names the file and the problem.
     pub fn new(ca: &Path, identity: Option<(&Path, &Path)>) -> Result<Self, String> {
-        let ca = read(ca)?;
+        let ca = FileContent::read(ca)?;
         let failed = |error: rustls::Error| format!("{}: {error}", ca.path.display());
         let builder = ClientConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
@@ -36,7 +36,7 @@ impl CallerTls {
         let config = match identity {
             None => builder.with_no_client_auth(),
             Some((certificate, own_key)) => {
-                let (certificate, own_key) = (read(certificate)?, read(own_key)?);
+                let (certificate, own_key) = (FileContent::read(certificate)?, FileContent::read(own_key)?);
                 builder
                     .with_client_auth_cert(chain(&certificate)?, key(&own_key)?)
                     .map_err(|error| mismatch(&certificate, &own_key, &error))?
@@ -53,10 +53,4 @@ impl CallerTls {
             Err(error) => Err(io::Error::new(error.kind(), explain(&error))),
         }
     }
-}
-
-fn read(path: &Path) -> Result<FileContent, String> {
-    let bytes =
-        std::fs::read(path).map_err(|error| format!("{}: cannot be read: {error}", path.display()))?;
-    Ok(FileContent { path: path.to_owned(), bytes })
 }
