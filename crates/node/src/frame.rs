@@ -81,17 +81,13 @@ pub(crate) fn take(buffer: &mut BytesMut, payload_max: usize) -> Result<Option<B
 pub(crate) struct FrameReader<R> {
     io: R,
     buffer: BytesMut,
-    payload_max: usize,
+    pub payload_max: usize,
     has_received: bool,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
     pub fn new(io: R, payload_max: usize) -> Self {
         Self { io, buffer: BytesMut::new(), payload_max, has_received: false }
-    }
-
-    pub fn set_payload_max(&mut self, payload_max: usize) {
-        self.payload_max = payload_max;
     }
 
     /// Returns the next payload, or `None` if the other side closed the connection between two frames. This is

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
-use cartwheel_riak::http::{Call, Delete, Get, Put, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::http::{Call, Delete, Put, Refusal, Response, pong, refused, request_id};
 use http::Request;
 use http::request::Parts;
 use hyper::body::Incoming;
@@ -193,7 +193,7 @@ impl ClientApi {
             Err(denial) => return (self.deny(origin, &denial).into(), ConnectionState::Pending),
         };
         permit.set_state(ConnectionState::Busy);
-        let response = match self.run_request(head, body, (&principal, origin)).await {
+        let response = match self.run_request(head, body, &principal, origin).await {
             Ok(response) => response,
             Err(RequestFailure::Refused(response)) => (*response).into(),
             Err(RequestFailure::Denied(denial)) => self.deny(origin, &denial).into(),
@@ -207,15 +207,14 @@ impl ClientApi {
         refused(refusal)
     }
 
-    /// Handles the request of a client that has proven its identity. `caller` is the client, and where its request
-    /// comes from.
+    /// Handles the request of a client that has proven its identity. `origin` is where the request comes from.
     async fn run_request(
         &self,
         head: &Parts,
         body: &mut RequestBody,
-        caller: (&Principal, &Origin),
+        principal: &Principal,
+        origin: &Origin,
     ) -> Result<ApiResponse, RequestFailure> {
-        let (principal, origin) = caller;
         web_pages::check(head, &origin.proof, &self.web_origins)?;
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             principal.authorize(&Access::to(Action::Administer))?;
@@ -225,35 +224,16 @@ impl ClientApi {
             principal.authorize(&Access::to(action))?;
             return Ok(self.page(head).await.into());
         }
-        let (id, call, access) = self.parse_riak_request(head, principal)?;
-        let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access);
-        self.run_riak_request(id, call, body, reauthorization).await
-    }
-
-    /// Parses a request of Riak's API, and checks the permissions for it.
-    fn parse_riak_request(
-        &self,
-        head: &Parts,
-        principal: &Principal,
-    ) -> Result<(RequestId, Call, Access), RequestFailure> {
         let id = request_id(&head.headers)?;
         let call = Call::parse(head, &self.defaults)?;
         let access = Access::of_http(&call);
         principal.authorize(&access)?;
-        Ok((id.unwrap_or_else(new_request_id), call, access))
-    }
-
-    async fn run_riak_request(
-        &self,
-        id: RequestId,
-        call: Call,
-        body: &mut RequestBody,
-        reauthorization: impl FnOnce() -> Reauthorization,
-    ) -> Result<ApiResponse, RequestFailure> {
+        let id = id.unwrap_or_else(new_request_id);
+        let reauthorization = || Reauthorization::new(&self.gate, origin, principal, access);
         let response = match call {
             Call::Ping => pong(),
             Call::Resources(resources) => resources.render(),
-            Call::Get(get) => self.get(id, &get).await,
+            Call::Get(get) => get.render(&self.execute(id, &get.key, get.op(), get.timeout).await),
             Call::Delete(delete) => self.delete(id, &delete).await?,
             Call::DataType(call) => self.data_type(id, &call, body).await?,
             Call::Props(props) => self.props(&props, body).await?,
@@ -265,10 +245,6 @@ impl ClientApi {
             }
         };
         Ok(response.into())
-    }
-
-    async fn get(&self, id: RequestId, get: &Get) -> Response {
-        get.render(&self.execute(id, &get.key, get.op(), get.timeout).await)
     }
 
     async fn put(&self, id: RequestId, put: &Put, body: Bytes) -> Result<Response, RequestFailure> {

@@ -8,7 +8,6 @@ mod machine;
 mod riak;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
 use cartwheel_core::coverage::CoverageError;
 use cartwheel_core::version::Value;
@@ -162,49 +161,6 @@ impl Metrics {
         RunningRequest { metrics: self, operation, written, began: Instant::now(), is_finished: false }
     }
 
-    fn record_request(
-        &self,
-        operation: Operation,
-        written: Option<usize>,
-        result: &Result<Answer, ClientError>,
-        duration: Duration,
-    ) {
-        let labels = [("operation", operation.name())];
-        let series = &self.successes[operation as usize];
-        match outcome(operation, result) {
-            "ok" => _ = series.ok.get_or_init(|| self.counter(operation, "ok")).inc(),
-            outcome => _ = self.counter(operation, outcome).inc(),
-        }
-        match result {
-            Ok(answer) => {
-                let durations = series.durations.get_or_init(|| self.durations.get_or_create_owned(&labels));
-                durations.observe(duration.as_secs_f64());
-                let versions = answer.siblings.versions().len();
-                if operation == Operation::Get && answer.siblings.is_found() {
-                    self.siblings.observe(versions as f64);
-                }
-                let bytes =
-                    written.unwrap_or_else(|| usize::try_from(answer.siblings.value_bytes()).unwrap_or(0));
-                if operation != Operation::Delete {
-                    let sizes =
-                        series.value_bytes.get_or_init(|| self.value_bytes.get_or_create_owned(&labels));
-                    sizes.observe(bytes as f64);
-                }
-                self.riak().record(operation, duration, versions as u64, bytes as u64);
-            }
-            Err(ClientError::QuorumUnmet { quorum, .. }) => {
-                let quorum = match quorum {
-                    QuorumKind::R => "r",
-                    QuorumKind::Pr => "pr",
-                    QuorumKind::W => "w",
-                    QuorumKind::Pw => "pw",
-                };
-                self.quorums_unmet.get_or_create(&[("quorum", quorum)]).inc();
-            }
-            Err(_) => {}
-        }
-    }
-
     fn counter(&self, operation: Operation, outcome: &'static str) -> Counter {
         self.requests.get_or_create_owned(&[("operation", operation.name()), ("outcome", outcome)])
     }
@@ -266,7 +222,43 @@ pub(crate) struct RunningRequest<'a> {
 impl RunningRequest<'_> {
     pub fn finish(mut self, result: &Result<Answer, ClientError>) {
         self.is_finished = true;
-        self.metrics.record_request(self.operation, self.written, result, self.began.elapsed());
+        let Self { metrics, operation, written, began, .. } = self;
+        let duration = began.elapsed();
+        let labels = [("operation", operation.name())];
+        let series = &metrics.successes[operation as usize];
+        match outcome(operation, result) {
+            "ok" => _ = series.ok.get_or_init(|| metrics.counter(operation, "ok")).inc(),
+            outcome => _ = metrics.counter(operation, outcome).inc(),
+        }
+        match result {
+            Ok(answer) => {
+                let durations =
+                    series.durations.get_or_init(|| metrics.durations.get_or_create_owned(&labels));
+                durations.observe(duration.as_secs_f64());
+                let versions = answer.siblings.versions().len();
+                if operation == Operation::Get && answer.siblings.is_found() {
+                    metrics.siblings.observe(versions as f64);
+                }
+                let bytes =
+                    written.unwrap_or_else(|| usize::try_from(answer.siblings.value_bytes()).unwrap_or(0));
+                if operation != Operation::Delete {
+                    let sizes =
+                        series.value_bytes.get_or_init(|| metrics.value_bytes.get_or_create_owned(&labels));
+                    sizes.observe(bytes as f64);
+                }
+                metrics.riak().record(operation, duration, versions as u64, bytes as u64);
+            }
+            Err(ClientError::QuorumUnmet { quorum, .. }) => {
+                let quorum = match quorum {
+                    QuorumKind::R => "r",
+                    QuorumKind::Pr => "pr",
+                    QuorumKind::W => "w",
+                    QuorumKind::Pw => "pw",
+                };
+                metrics.quorums_unmet.get_or_create(&[("quorum", quorum)]).inc();
+            }
+            Err(_) => {}
+        }
     }
 }
 

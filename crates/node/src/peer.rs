@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::message::{MembershipMessage, Message};
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
@@ -93,7 +93,7 @@ impl Peer {
     /// Returns the number of dropped messages of each kind. Messages are dropped if the queue is full, if the peer cannot
     /// be reached, or if they are too large.
     pub fn dropped(&self) -> BTreeMap<&'static str, u64> {
-        self.queue().dropped().clone()
+        self.queue().dropped.clone()
     }
 
     /// Closes the current connection, if any, and opens another one. Call this when the peer does not answer: after a
@@ -195,14 +195,14 @@ pub(crate) async fn run(
     loop {
         peer.wait_for_message().await;
         let reason = match connect(&peer, &credentials).await {
-            Ok((reader, writer)) => {
+            Ok(connection) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 (backoff, last_failure) = (BACKOFF_MIN, String::new());
                 tokio::select! {
                     biased; // Write nothing more to a connection that is to be replaced.
                     () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
-                    reason = send_messages(&peer, reader, writer) => reason,
+                    reason = send_messages(&peer, connection) => reason,
                 }
             }
             Err(error) => {
@@ -276,30 +276,18 @@ async fn connect_to(
     let stream =
         with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
     stream.set_nodelay(true).map_err(frame::FrameError::Io)?;
-    match timeout(HANDSHAKE_TIMEOUT, handshake(stream, peer, credentials)).await {
-        Ok(result) => result,
-        Err(_) => Err(timeout_error("the handshake").into()),
-    }
-}
-
-async fn handshake(
-    stream: TcpStream,
-    peer: &Peer,
-    credentials: &Credentials,
-) -> Result<Connection, HandshakeError> {
-    let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
-    let (reader, mut writer) = tokio::io::split(stream);
-    let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-    credentials.call(&peer.name, &mut reader, &mut writer).await?;
-    Ok((reader, writer))
+    let handshake = async {
+        let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
+        let (reader, mut writer) = tokio::io::split(stream);
+        let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
+        credentials.call(&peer.name, &mut reader, &mut writer).await?;
+        Ok((reader, writer))
+    };
+    timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?
 }
 
 /// Returns the reason why the connection ended.
-async fn send_messages<R, W>(peer: &Peer, mut reader: FrameReader<R>, mut writer: W) -> HandshakeError
-where
-    R: AsyncRead + Unpin,
-    W: AsyncWrite + Unpin,
-{
+async fn send_messages(peer: &Peer, (mut reader, mut writer): Connection) -> HandshakeError {
     let mut out = BytesMut::new();
     loop {
         tokio::select! {
@@ -350,10 +338,7 @@ async fn with_timeout<T>(
     what: &'static str,
     work: impl Future<Output = io::Result<T>>,
 ) -> Result<T, frame::FrameError> {
-    match timeout(limit, work).await {
-        Ok(result) => Ok(result?),
-        Err(_) => Err(timeout_error(what)),
-    }
+    Ok(timeout(limit, work).await.map_err(|_| timeout_error(what))??)
 }
 
 fn timeout_error(what: &str) -> frame::FrameError {

@@ -50,23 +50,16 @@ pub(crate) struct Inbox {
     pub peer_inputs: mpsc::Sender<PeerInput>,
 }
 
-impl Inbox {
-    /// Counts a rejected caller. It logs the reason, unless too many such lines were logged recently.
-    fn log_rejection(&self, from: SocketAddr, error: &HandshakeError) {
-        if let Some(unsaid) = self.rejections.peers.count() {
-            tracing::warn!(%from, %error, unsaid, "peer connection not accepted");
-        }
-    }
-}
-
 pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
     let limiter = ConnectionLimiter::new(PEER_CONNECTIONS_MAX, PENDING_MAX);
     loop {
         let (stream, from, permit) = limiter.accept(&listener).await;
         let inbox = inbox.clone();
         tokio::spawn(async move {
-            if let Err(error) = serve_peer(stream, from, &permit, &inbox).await {
-                inbox.log_rejection(from, &error);
+            if let Err(error) = serve_peer(stream, from, &permit, &inbox).await
+                && let Some(unsaid) = inbox.rejections.peers.count()
+            {
+                tracing::warn!(%from, %error, unsaid, "peer connection not accepted");
             }
         });
     }
@@ -90,12 +83,10 @@ async fn serve_peer(
     let (caller, mut reader, writer) = result?;
     permit.set_state(ConnectionState::Busy);
     let (peer, from) = (caller.name.clone(), NodeId::from_name(&caller.name));
-    let unknown_permit = inbox
-        .roster
-        .reserve_for_unknown(from)
-        .map_err(|_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX })?;
+    let too_many = |_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX };
+    let unknown_permit = inbox.roster.reserve_for_unknown(from).map_err(too_many)?;
     tracing::info!(peer, from = %address, "peer connected");
-    reader.set_payload_max(cartwheel_wire::limits::MESSAGE_BYTES_MAX);
+    reader.payload_max = cartwheel_wire::limits::MESSAGE_BYTES_MAX;
     let connected = caller.boot.map(|boot| inbox.credentials.callers.open_connection(from, boot));
     let reason = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip: address.ip() }).await {
         Ok(()) => read_messages(&mut reader, (from, connected.as_ref()), inbox, unknown_permit).await,
@@ -140,12 +131,8 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
                 }
                 // If the cluster now knows the node, make room for another unknown node.
                 unknown_permit = unknown_permit.filter(|_| !inbox.roster.knows(from));
-                if inbox
-                    .peer_inputs
-                    .send(PeerInput::Message { from, message, bytes: Some(payload) })
-                    .await
-                    .is_err()
-                {
+                let input = PeerInput::Message { from, message, bytes: Some(payload) };
+                if inbox.peer_inputs.send(input).await.is_err() {
                     return STOPPING.to_owned();
                 }
             }

@@ -38,7 +38,7 @@ impl Drop for Link {
 pub(crate) struct Peers {
     me: NodeId,
     links: BTreeMap<NodeId, Link>,
-    roster: Roster,
+    pub roster: Roster,
     credentials: Arc<Credentials>,
     /// Tells the node when a peer refuses it because another process runs under its name.
     peer_inputs: mpsc::Sender<PeerInput>,
@@ -67,14 +67,10 @@ impl Peers {
             planted_bug: settings.planted_bug,
         };
         for member in file.members.iter().filter(|member| member.name != file.node) {
-            peers.link(&member.name, Addresses { peer: member.peer.clone(), http: None, https: None });
+            peers.link(&member.name, member.peer.clone());
             peers.roster.add(NodeId::from_name(&member.name));
         }
         peers
-    }
-
-    pub fn roster(&self) -> Roster {
-        self.roster.clone()
     }
 
     pub fn on_contact(&mut self, node: NodeId, contact: &Contact) {
@@ -85,7 +81,7 @@ impl Peers {
             return tracing::warn!(%node, name = contact.name, "a node under a name that is not its own; not called");
         }
         match Addresses::parse(&contact.address) {
-            Some(addresses) => self.link(&contact.name, addresses),
+            Some(addresses) => self.link(&contact.name, addresses.peer),
             // After a restore, the address is unknown until the member reports it. Members that have left never do.
             None if contact.address.is_empty() => {}
             None => tracing::warn!(
@@ -101,7 +97,7 @@ impl Peers {
     /// a new address, get their replies at the reported address.
     pub fn on_caller(&mut self, caller: &Caller, ip: IpAddr) {
         if let Some(addresses) = Addresses::parse(&caller.address) {
-            self.link(&caller.name, addresses);
+            self.link(&caller.name, addresses.peer);
             if let Some(link) = self.links.get(&NodeId::from_name(&caller.name)) {
                 link.peer.on_call(ip);
             }
@@ -109,7 +105,7 @@ impl Peers {
         }
     }
 
-    fn link(&mut self, name: &str, Addresses { peer: address, .. }: Addresses) {
+    fn link(&mut self, name: &str, address: Endpoint) {
         let node = NodeId::from_name(name);
         if let Some(link) = self.links.get(&node) {
             return link.peer.set_address(address);
@@ -118,11 +114,8 @@ impl Peers {
         peer.planted_bug = self.planted_bug;
         peer.configured = self.configured.get(&node).cloned();
         let peer = Arc::new(peer);
-        let task = tokio::spawn(peer::run(
-            Arc::clone(&peer),
-            Arc::clone(&self.credentials),
-            self.peer_inputs.clone(),
-        ));
+        let run = peer::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
+        let task = tokio::spawn(run);
         self.links_made += 1;
         self.links.insert(node, Link { peer, task, order: self.links_made });
     }

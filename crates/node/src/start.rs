@@ -127,7 +127,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let pb = listen_if_set("pb", settings.file.pb).await?;
     let (tls, gate) = open_security(&settings)?;
     let watchers = watch(&tls, &gate);
-    let security = gate.shared();
+    let security = gate.shared.clone();
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
@@ -158,7 +158,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_bytes_max: file.header_bytes_max as usize,
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
-    let inbox = Inbox { credentials, roster: peers.roster(), rejections, peer_inputs };
+    let inbox = Inbox { credentials, roster: peers.roster.clone(), rejections, peer_inputs };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, security);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
@@ -192,7 +192,7 @@ fn watch(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
     let mut watchers = JoinSet::new();
     watchers.spawn(tls.peers.clone().watch());
     watchers.spawn(tls.clients.clone().watch());
-    if let Some(users) = gate.policy_file() {
+    if let Some(users) = gate.file.clone() {
         watchers.spawn(users.watch());
     }
     watchers

@@ -99,7 +99,7 @@ impl ClientApi {
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,
             ("GET", "security") => {
                 let metadata = self.send_request(NodeRequest::Metadata).await?;
-                json(&SecurityReport::of(&metadata, &self.gate.policy(), self.gate.policy_file().is_some()))
+                json(&SecurityReport::of(&metadata, &self.gate.policy(), self.gate.file.is_some()))
             }
             ("POST", "security") => {
                 self.change(OperatorOp::Security(parse(bodies, head, body).await?)).await?;

@@ -143,14 +143,10 @@ impl<'a> Session<'a> {
 
     async fn serve(&mut self, received: ReceivedFrame, stream: &mut WriteTimeoutStream) -> NextAction {
         let next = self.respond(&received.frame, &mut ResponseWriter::new(stream)).await;
-        match next {
-            Ok(NextAction::End(end)) => {
-                self.shut_down(stream).await;
-                NextAction::End(end)
-            }
-            Ok(next) => next,
-            Err(error) => NextAction::End(error.into()),
+        if let Ok(NextAction::End(_)) = next {
+            self.shut_down(stream).await;
         }
+        next.unwrap_or_else(|error| NextAction::End(error.into()))
     }
 
     async fn respond(&mut self, frame: &Frame, out: &mut ResponseWriter<'_>) -> io::Result<NextAction> {

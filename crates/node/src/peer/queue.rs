@@ -48,7 +48,7 @@ pub(crate) struct Queue {
     background: VecDeque<(u64, Message)>,
     last_sequence: u64,
     bytes: u64,
-    dropped: BTreeMap<&'static str, u64>,
+    pub dropped: BTreeMap<&'static str, u64>,
 }
 
 impl Queue {
@@ -106,10 +106,6 @@ impl Queue {
         let (kind, _) = classify(message);
         *self.dropped.entry(kind).or_default() += 1;
     }
-
-    pub fn dropped(&self) -> &BTreeMap<&'static str, u64> {
-        &self.dropped
-    }
 }
 
 #[cfg(test)]
@@ -145,7 +141,7 @@ mod tests {
         let messages = [PING, gossip(1), PONG, gossip(2), gossip(3), swim("a")];
         messages.iter().for_each(|message| queue.push(message.clone(), 10));
         assert_eq!(rest(&mut queue), messages);
-        assert!(queue.dropped().is_empty());
+        assert!(queue.dropped.is_empty());
     }
 
     #[test]
@@ -165,7 +161,7 @@ mod tests {
         let mut queue = Queue::default();
         queue.push(gossip(1), 100);
         (1..=5).for_each(|number| queue.push(put(number), 100));
-        assert_eq!(queue.dropped(), &BTreeMap::from([("forward", 2)]));
+        assert_eq!(queue.dropped, BTreeMap::from([("forward", 2)]));
         assert_eq!(rest(&mut queue), [gossip(1), put(3), put(4), put(5)]);
         assert_eq!(queue.bytes, 0);
         (1..=5).for_each(|number| queue.push(put(number), 2));
@@ -179,13 +175,13 @@ mod tests {
         for message in [PING, gossip(1), gossip(2), PONG, swim("a")] {
             queue.push(message, 4);
         }
-        assert_eq!(queue.dropped(), &BTreeMap::from([("gossip", 1)]));
+        assert_eq!(queue.dropped, BTreeMap::from([("gossip", 1)]));
         for message in [swim("b"), swim("c")] {
             queue.push(message, 4);
         }
-        assert_eq!(queue.dropped(), &BTreeMap::from([("gossip", 2), ("liveness", 1)]));
+        assert_eq!(queue.dropped, BTreeMap::from([("gossip", 2), ("liveness", 1)]));
         queue.push(gossip(3), 4);
         assert_eq!(rest(&mut queue), [PONG, swim("a"), swim("b"), swim("c")], "gossip pushes nobody out");
-        assert_eq!(queue.dropped()["gossip"], 3);
+        assert_eq!(queue.dropped["gossip"], 3);
     }
 }

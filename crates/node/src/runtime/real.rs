@@ -9,7 +9,8 @@ use cartwheel_store::{OpenedStore, StoreHandle};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 pub(crate) use tokio::task::JoinSet;
-use tokio::task::{JoinError, spawn_blocking};
+/// Runs work that may block on a thread of its own. It fails if the work panicked.
+pub(crate) use tokio::task::spawn_blocking as blocking;
 
 /// A connection must be idle for this long before the operating system sends the first keepalive probe.
 const PROBE_AFTER: Duration = Duration::from_secs(30);
@@ -51,11 +52,4 @@ pub(crate) fn unique() -> u128 {
         }
         numbers.pop().expect("filled above")
     })
-}
-
-/// Runs `work`, which may block, on a thread of its own. It fails if `work` panicked.
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, JoinError> {
-    spawn_blocking(work).await
 }

@@ -83,8 +83,8 @@ struct MergedPolicy {
 }
 
 pub(crate) struct Gate {
-    file: Option<Arc<ReloadedFiles<Policy>>>,
-    shared: SharedPolicy,
+    pub file: Option<Arc<ReloadedFiles<Policy>>>,
+    pub shared: SharedPolicy,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
     code: hmac::Key,
@@ -108,14 +108,6 @@ impl Gate {
             remembered_passwords: Arc::default(),
             dummy_hash: PasswordHash::dummy(),
         })
-    }
-
-    pub fn policy_file(&self) -> Option<Arc<ReloadedFiles<Policy>>> {
-        self.file.clone()
-    }
-
-    pub fn shared(&self) -> SharedPolicy {
-        self.shared.clone()
     }
 
     pub fn policy(&self) -> Arc<Policy> {
@@ -188,10 +180,7 @@ impl Gate {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or("credentials that are not HTTP Basic")?,
             // The certificate contains the name of its user.
-            None => match origin.proof.common_name() {
-                Some(name) => (name.to_owned(), String::new()),
-                None => return Err("no credentials".into()),
-            },
+            None => (origin.proof.common_name().ok_or("no credentials")?.to_owned(), String::new()),
         };
         self.authenticate(policy, origin, name, password).await
     }

@@ -89,7 +89,7 @@ impl Node {
 
     /// Replaces the policy of the cluster.
     pub fn set_policy(&self, policy: &Policy) {
-        self.api.gate.shared().replace(policy.clone());
+        self.api.gate.shared.replace(policy.clone());
     }
 
     /// Sends a request with these lines as its head, and returns the whole response.

@@ -216,3 +216,16 @@ fn a_source_for_the_user_comes_before_a_narrower_network() {
     assert_eq!(policy.method("bob", at("::ffff:10.0.0.1")), Some(Method::Trust));
     assert_eq!(policy.method("bob", at("10.0.0.2")), None);
 }
+
+impl Policy {
+    /// Removes one grant. As in Riak, the same permission through a group or in a wider scope remains.
+    fn revoke(&mut self, permission: Permission, scope: Scope, grantee: Grantee) {
+        let place = (grantee, scope);
+        if let Some(permissions) = self.grants.get_mut(&place) {
+            permissions.remove(&permission);
+            if permissions.is_empty() {
+                self.grants.remove(&place);
+            }
+        }
+    }
+}

@@ -226,18 +226,6 @@ impl Policy {
         self.grants.entry((grantee, scope)).or_default().insert(permission);
     }
 
-    /// Removes one grant. As in Riak, the same permission through a group or in a wider scope remains.
-    #[cfg(test)]
-    pub fn revoke(&mut self, permission: Permission, scope: Scope, grantee: Grantee) {
-        let place = (grantee, scope);
-        if let Some(permissions) = self.grants.get_mut(&place) {
-            permissions.remove(&permission);
-            if permissions.is_empty() {
-                self.grants.remove(&place);
-            }
-        }
-    }
-
     /// Combines two policies. `self` has priority: if both define a user or a group, its definition counts. Sources and
     /// grants of both apply.
     pub fn merged_over(&self, other: &Self) -> Self {
