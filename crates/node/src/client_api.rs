@@ -163,14 +163,11 @@ impl ClientApi {
         let (answer, response) = oneshot::channel();
         let stopping = || AdminError::new("stopping", "the node is stopping");
         self.node_requests.send(request(answer)).await.map_err(|_| stopping())?;
-        match timeout(RESPONSE_TIMEOUT, response).await {
-            Ok(response) => response.map_err(|_| stopping()),
-            Err(_) => {
-                let message =
-                    format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
-                Err(AdminError::new("timeout", message))
-            }
-        }
+        let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
+            let message = format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
+            return Err(AdminError::new("timeout", message));
+        };
+        response.map_err(|_| stopping())
     }
 
     /// Runs an operator's change. It returns when the change is on this node's disk.

@@ -51,17 +51,14 @@ impl ClientPort {
             };
             tokio::select! {
                 ((mut stream, from), place) = accepted => {
-                    let permit = self.limiter.try_acquire();
+                    let mut permit = self.limiter.try_acquire();
                     let (api, stop, queue) = (Arc::clone(&api), stop.clone(), Arc::clone(&queue));
                     let (protocol, tls) = (self.protocol, self.tls.clone());
                     tokio::spawn(async move {
-                        let permit = match permit {
-                            Some(permit) => permit,
-                            None => match queue.wait(&mut stream, stop.clone()).await {
-                                Some(permit) => permit,
-                                None => return,
-                            },
-                        };
+                        if permit.is_none() {
+                            permit = queue.wait(&mut stream, stop.clone()).await;
+                        }
+                        let Some(permit) = permit else { return };
                         drop(place);
                         let origin = Origin { address: from.ip(), proof: Proof::NoTls };
                         let client = ClientConnection { api, from, origin, permit: Arc::new(permit), stop };

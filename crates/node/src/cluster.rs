@@ -413,23 +413,21 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::NotKept => "not_kept",
         PlanError::NotAMember => "not_a_member",
     };
+    let is_new = |node| requested.is_some_and(|requested| requested.new_node() == Some(node));
     let message = match error {
         PlanError::UnknownNode(node) => {
-            let name = requested
-                .and_then(|requested| requested.name_of(*node))
-                .map_or_else(|| names.of(*node), str::to_owned);
-            let advice = match requested.is_some_and(|requested| requested.new_node() == Some(*node)) {
+            let name = requested.and_then(|requested| requested.name_of(*node));
+            let name = name.map_or_else(|| names.of(*node), str::to_owned);
+            let advice = match is_new(*node) {
                 true => "start it with a configuration that lists a member",
                 false => "name one of them",
             };
             format!("{name} has not made itself known to this cluster; known are {}; {advice}", names.list())
         }
         PlanError::Status { node, status, needed } => {
-            let is_new_node = requested.is_some_and(|requested| requested.new_node() == Some(*node));
-            let advice = if status.is_gone() && is_new_node {
-                "; a name never returns; start the node under another name"
-            } else {
-                ""
+            let advice = match status.is_gone() && is_new(*node) {
+                true => "; a name never returns; start the node under another name",
+                false => "",
             };
             format!("{} is {status}; it must be {needed}{advice}", names.of(*node))
         }
@@ -457,29 +455,23 @@ impl PlanReport {
             *fetches.entry(node).or_default() += 1;
         }
         let moves = plan.moves();
-        let mut balance: Vec<BalanceReport> = moves
-            .shares
-            .iter()
-            .map(|shares| BalanceReport {
-                node: names.of(shares.node),
-                before: shares.before,
-                after: shares.after,
-                fetches: fetches.get(&shares.node).copied().unwrap_or(0),
-            })
-            .collect();
+        let mut balance = Vec::new();
+        for it in &moves.shares {
+            let fetches = fetches.get(&it.node).copied().unwrap_or(0);
+            balance.push(BalanceReport {
+                node: names.of(it.node),
+                before: it.before,
+                after: it.after,
+                fetches,
+            });
+        }
         balance.sort_by(|a, b| a.node.cmp(&b.node));
+        let move_report =
+            |Partition(partition), from, to| MoveReport { partition, from: names.of(from), to: names.of(to) };
         Self {
             plan: fingerprint(plan),
             changes: changes(cluster, &plan.changes),
-            moves: moves
-                .moves
-                .iter()
-                .map(|it| MoveReport {
-                    partition: it.partition.0,
-                    from: names.of(it.from),
-                    to: names.of(it.to),
-                })
-                .collect(),
+            moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
             balance,
             copies: fetches.values().sum(),
         }

@@ -17,10 +17,7 @@ impl Addresses {
     /// Returns `None` if the text has no valid `peer` address.
     pub fn parse(text: &str) -> Option<Self> {
         let field = |name: &str| -> Option<Endpoint> {
-            let mut fields = text.split(',');
-            fields
-                .find_map(|field| field.strip_prefix(name)?.strip_prefix('='))
-                .and_then(|it| it.parse().ok())
+            text.split(',').find_map(|field| field.strip_prefix(name)?.strip_prefix('='))?.parse().ok()
         };
         Some(Self { peer: field("peer")?, http: field("http"), https: field("https") })
     }

@@ -89,13 +89,11 @@ pub(crate) async fn serve_while_opening<T>(
     opening: impl Future<Output = T>,
 ) -> T {
     let mut opening = pin!(opening);
-    match tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
-        Ok(result) => result,
-        Err(_) => {
-            let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
-            answer_until(listener, Pages::new(why, settings), opening).await
-        }
+    if let Ok(result) = tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
+        return result;
     }
+    let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
+    answer_until(listener, Pages::new(why, settings), opening).await
 }
 
 async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future<Output = T>) -> T {

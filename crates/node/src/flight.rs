@@ -23,6 +23,7 @@ pub struct FlightReport {
     pub failed: Option<String>,
 }
 
+#[derive(Default)]
 pub(crate) struct Flight {
     recorder: Option<Recorder>,
     has_logged_drops: bool,
@@ -33,11 +34,10 @@ impl Flight {
     /// Starts to record a boot. `outputs` are the first outputs of the core, and the time at which it wants to be
     /// called next.
     pub fn begin(settings: &Settings, boot: Boot, now: Now, outputs: (&[Output], Option<Instant>)) -> Self {
-        let (has_logged_drops, has_logged_failure) = (false, false);
         let dir = settings.file.data.join(DIRECTORY);
         let bytes_max = settings.file.flight_bytes_max.unwrap_or_else(|| default_bytes_max(&dir));
         if bytes_max == 0 {
-            return Self { recorder: None, has_logged_drops, has_logged_failure };
+            return Self::default();
         }
         let values = match settings.file.flight_values {
             FlightValues::Whole => Values::Whole,
@@ -58,7 +58,7 @@ impl Flight {
         let recorder = Recorder::begin(&dir, limits, origin, birth, outputs)
             .inspect_err(|error| tracing::warn!(dir = %dir.display(), %error, "no flight recorder"))
             .ok();
-        Self { recorder, has_logged_drops, has_logged_failure }
+        Self { recorder, ..Self::default() }
     }
 
     pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {

@@ -161,16 +161,12 @@ impl Credentials {
     }
 
     /// Runs the handshake as the caller. `callee` is the name of the node that should answer.
-    pub async fn call<R, W>(
+    pub async fn call(
         &self,
         callee: &str,
-        reader: &mut FrameReader<R>,
-        writer: &mut W,
-    ) -> Result<(), HandshakeError>
-    where
-        R: AsyncRead + Unpin,
-        W: AsyncWrite + Unpin,
-    {
+        reader: &mut FrameReader<impl AsyncRead + Unpin>,
+        writer: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<(), HandshakeError> {
         let hello = Hello {
             version_min: *VERSIONS.start(),
             version_max: *VERSIONS.end(),
@@ -197,16 +193,12 @@ impl Credentials {
     }
 
     /// Runs the handshake as the called node. `proof` is what the caller has proven through TLS.
-    pub async fn answer<R, W>(
+    pub async fn answer(
         &self,
         proof: &Proof,
-        reader: &mut FrameReader<R>,
-        writer: &mut W,
-    ) -> Result<Caller, HandshakeError>
-    where
-        R: AsyncRead + Unpin,
-        W: AsyncWrite + Unpin,
-    {
+        reader: &mut FrameReader<impl AsyncRead + Unpin>,
+        writer: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<Caller, HandshakeError> {
         let hello: Hello = receive(reader).await?;
         let version = match self.admit(&hello, proof) {
             Ok(version) => version,
@@ -285,11 +277,9 @@ async fn send<W: AsyncWrite + Unpin>(writer: &mut W, message: &impl Message) -> 
     Ok(writer.flush().await?)
 }
 
-async fn receive<M, R>(reader: &mut FrameReader<R>) -> Result<M, HandshakeError>
-where
-    M: Message + Default,
-    R: AsyncRead + Unpin,
-{
+async fn receive<M: Message + Default>(
+    reader: &mut FrameReader<impl AsyncRead + Unpin>,
+) -> Result<M, HandshakeError> {
     let [first] = reader.raw().await?;
     if TLS_RECORDS.contains(&first) {
         return Err(HandshakeError::SpeaksTls);

@@ -265,10 +265,8 @@ async fn listen_if_set(
     key: &'static str,
     address: Option<SocketAddr>,
 ) -> Result<Option<TcpListener>, StartError> {
-    match address {
-        Some(address) => listen(key, address).await.map(Some),
-        None => Ok(None),
-    }
+    let Some(address) = address else { return Ok(None) };
+    listen(key, address).await.map(Some)
 }
 
 /// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
@@ -423,11 +421,8 @@ impl RunningNode {
             result => return Err(run_error(result)),
         };
         self.listener.abort();
-        match runtime::blocking(move || store.close()).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(RunError::Close(error.to_string())),
-            Err(error) => Err(RunError::Close(error.to_string())),
-        }
+        let closed = runtime::blocking(move || store.close().map_err(|error| error.to_string())).await;
+        closed.unwrap_or_else(|error| Err(error.to_string())).map_err(RunError::Close)
     }
 }
 

@@ -25,11 +25,7 @@ impl FromStr for WebOrigin {
             _ => return Err(invalid()),
         };
         let authority = uri.authority().ok_or_else(invalid)?;
-        let port = match authority.port_u16() {
-            Some(port) => port,
-            None if is_tls => 443,
-            None => 80,
-        };
+        let port = authority.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
         Ok(Self { is_tls, host: authority.host().to_ascii_lowercase(), port })
     }
 }

@@ -26,9 +26,8 @@ impl ConfigFile {
     }
 
     fn check_names(&self) -> Result<(), String> {
-        for (key, name) in [("cluster", &self.cluster), ("node", &self.node)] {
-            check_name(key, name)?;
-        }
+        check_name("cluster", &self.cluster)?;
+        check_name("node", &self.node)?;
         if self.members.is_empty() {
             return Err(
                 "member: nobody is named; name the founders, or to a newcomer a member that runs".into()
@@ -80,15 +79,9 @@ impl ConfigFile {
     /// Finds two common mistakes: a copied file in which only the name was changed, and a misspelled name.
     fn check_new_node(&self) -> Result<(), String> {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
-        match self.members.iter().find(|member| member.peer == own) {
-            Some(member) => {
-                let (node, name) = (&self.node, &member.name);
-                Err(format!(
-                    "peer: {own} is the member {name:?}'s; {node:?}, not among the members, needs its own"
-                ))
-            }
-            None => Ok(()),
-        }
+        let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
+        let (node, name) = (&self.node, &member.name);
+        Err(format!("peer: {own} is the member {name:?}'s; {node:?}, not among the members, needs its own"))
     }
 
     fn check_web_origins(&self) -> Result<(), String> {
@@ -195,10 +188,7 @@ impl Member {
         if self.weight == Some(0) {
             return Err("member.weight: 0 is not allowed; allowed are 1..=65535".into());
         }
-        match &self.zone {
-            Some(zone) => check_name("member.zone", zone),
-            None => Ok(()),
-        }
+        self.zone.iter().try_for_each(|zone| check_name("member.zone", zone))
     }
 }
 

@@ -59,10 +59,8 @@ impl BodyLimits {
             return Err(Refusal::BodyTooLarge { limit });
         }
         body.awaits_reader = false;
-        match timeout(self.timeout, self.collect(body, limit)).await {
-            Ok(read) => read,
-            Err(_) => Err(Refusal::Body(format!("not within {} ms", self.timeout.as_millis()))),
-        }
+        let too_late = |_| Refusal::Body(format!("not within {} ms", self.timeout.as_millis()));
+        timeout(self.timeout, self.collect(body, limit)).await.map_err(too_late)?
     }
 
     /// Reads and discards the rest of a body if it is short. The function returns whether the body is at its end. If

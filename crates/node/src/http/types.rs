@@ -60,5 +60,5 @@ fn with_riak_error_name(refused: AdminError) -> AdminError {
     };
     let message = message.unwrap_or_else(|| error.to_string());
     let message = if kind.starts_with("invalid") { message } else { format!("{kind}: {message}") };
-    AdminError { message, ..AdminError::new(kind, "") }
+    AdminError::new(kind, message)
 }

@@ -71,10 +71,8 @@ impl<'a> FrameReceiver<'a> {
             let read = match self.frame_began {
                 None => read.await,
                 Some(frame_began) => {
-                    match timeout(self.bodies.timeout.saturating_sub(frame_began.elapsed()), read).await {
-                        Ok(read) => read,
-                        Err(_) => return Err(ReceiveError::TimedOut(self.bodies.timeout)),
-                    }
+                    let time_left = self.bodies.timeout.saturating_sub(frame_began.elapsed());
+                    timeout(time_left, read).await.map_err(|_| ReceiveError::TimedOut(self.bodies.timeout))?
                 }
             };
             match read {
@@ -95,23 +93,18 @@ impl<'a> FrameReceiver<'a> {
             None => CHUNK_BYTES,
             Some(size) => (LENGTH_BYTES + size).saturating_sub(self.buffer.len()),
         };
-        match frame::take(&mut self.buffer, max)? {
-            None => {
-                // Reserve memory as the bytes arrive. A client that announces a large frame and sends nothing then uses
-                // no memory.
-                self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
-                Ok(None)
-            }
-            Some(frame) => {
-                self.frame_began = (!self.buffer.is_empty()).then(Instant::now);
-                let size = LENGTH_BYTES + 1 + frame.body.len();
-                let mut reserved = self.reserve(list_memory(&frame))?;
-                if let Some(read) = self.reserved.split(size) {
-                    reserved.merge(read);
-                }
-                Ok(Some(ReceivedFrame { frame, _reserved: reserved }))
-            }
+        let Some(frame) = frame::take(&mut self.buffer, max)? else {
+            // Reserve memory as the bytes arrive. A client that announces a large frame and sends nothing then uses no memory.
+            self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
+            return Ok(None);
+        };
+        self.frame_began = (!self.buffer.is_empty()).then(Instant::now);
+        let size = LENGTH_BYTES + 1 + frame.body.len();
+        let mut reserved = self.reserve(list_memory(&frame))?;
+        if let Some(read) = self.reserved.split(size) {
+            reserved.merge(read);
         }
+        Ok(Some(ReceivedFrame { frame, _reserved: reserved }))
     }
 
     fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {

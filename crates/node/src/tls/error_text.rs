@@ -53,20 +53,17 @@ fn describe_tls_error(error: &Error) -> String {
 /// Describes why peers refuse the certificate of the node `name`.
 pub(super) fn describe_refusal(error: &Error, name: &str) -> String {
     use CertificateError as Reason;
-    match error {
-        Error::InvalidCertificate(Reason::UnknownIssuer | Reason::BadSignature) => {
+    let Error::InvalidCertificate(reason) = error else { return error.to_string() };
+    match reason {
+        Reason::UnknownIssuer | Reason::BadSignature => {
             "no authority in the file `ca` has signed it".to_owned()
         }
-        Error::InvalidCertificate(Reason::Expired | Reason::ExpiredContext { .. }) => {
-            "it has expired".to_owned()
-        }
-        Error::InvalidCertificate(Reason::NotValidYet | Reason::NotValidYetContext { .. }) => {
-            "it is not valid yet".to_owned()
-        }
-        Error::InvalidCertificate(Reason::NotValidForName | Reason::NotValidForNameContext { .. }) => {
+        Reason::Expired | Reason::ExpiredContext { .. } => "it has expired".to_owned(),
+        Reason::NotValidYet | Reason::NotValidYetContext { .. } => "it is not valid yet".to_owned(),
+        Reason::NotValidForName | Reason::NotValidForNameContext { .. } => {
             format!("{name:?}, the name of this node, is not among its DNS names")
         }
-        other => other.to_string(),
+        _ => error.to_string(),
     }
 }
 

@@ -72,12 +72,8 @@ impl Transport {
     /// Runs the TLS handshake on a connection to the node `name`, if TLS is configured.
     pub async fn connect(&self, stream: TcpStream, name: &str) -> Result<Stream, String> {
         let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
-        let client = tls
-            .files
-            .present()
-            .client
-            .clone()
-            .ok_or("the certificates for clients cannot be used for connections to peers")?;
+        let client = tls.files.present().client.clone();
+        let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
         let server = ServerName::try_from(name.to_owned()).map_err(|_| {
             format!("no certificate can be for {name:?}: with TLS, the name of a node must be a DNS name")
         })?;
