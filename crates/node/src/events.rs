@@ -108,7 +108,7 @@ impl EventLog {
                 tracing::error!(%key, "a record fails its checksum; the other homes are asked for theirs");
             }
             Event::RecordMended { key } => {
-                tracing::warn!(%key, "a damaged record was made anew of what the other homes hold");
+                tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
             }
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
             Event::LastWriteWins { bucket } => {

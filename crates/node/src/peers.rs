@@ -78,7 +78,7 @@ impl Peers {
             return;
         }
         if NodeId::from_name(&contact.name) != node {
-            return tracing::warn!(%node, name = contact.name, "a node under a name that is not its own; not called");
+            return tracing::warn!(%node, name = contact.name, "ignored a node whose name does not match its id");
         }
         match Addresses::parse(&contact.address) {
             Some(addresses) => self.link(&contact.name, addresses.peer),
@@ -87,7 +87,7 @@ impl Peers {
             None => tracing::warn!(
                 node = contact.name,
                 address = contact.address,
-                "an address that this release does not know; not called"
+                "ignored an address that this release cannot parse"
             ),
         }
         self.roster.add(node);

@@ -85,7 +85,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
             Ok(new) => {
                 *self.present.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
                 *hashes = ContentHashes { valid: hash, invalid: None };
-                tracing::info!(what = self.subject, "files have changed; what they say now is used");
+                tracing::info!(what = self.subject, "files have changed; their new content is used");
             }
             Err(why) => match hashes.invalid {
                 Some((last_hash, true)) if last_hash == hash => {}
@@ -93,7 +93,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
                     tracing::error!(
                         what = self.subject,
                         error = why,
-                        "files have changed and make no sense; the old are kept"
+                        "files have changed and are invalid; their previous content is still used"
                     );
                     hashes.invalid = Some((hash, true));
                 }
@@ -109,7 +109,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
             if crate::runtime::blocking(move || this.reload()).await.is_err() {
                 tracing::error!(
                     what = self.subject,
-                    "looking at the files broke down; they are not looked at any more"
+                    "checking the files for changes failed; they are no longer reloaded"
                 );
                 return;
             }

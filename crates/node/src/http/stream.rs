@@ -58,7 +58,7 @@ impl ChunkSender {
             match result {
                 Ok(()) => _ = self.0.send(None).await,
                 Err(Denial { reason, .. }) => {
-                    tracing::warn!(reason, "a listing was cut off: its user may not have the rest");
+                    tracing::warn!(reason, "a listing was cut off, because its user has lost the permission");
                 }
             }
         });

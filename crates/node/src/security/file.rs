@@ -108,7 +108,7 @@ impl SecurityFile {
         // Grants that allow less than they seem to are not errors, because earlier releases accepted them.
         for ((_, scope), permissions) in &policy.grants {
             for mistake in permissions.iter().filter_map(|permission| permission.mistake_in(scope)) {
-                tracing::warn!(mistake, "a grant in the file with users is not what it seems");
+                tracing::warn!(mistake, "a grant in the security file allows less than it seems to");
             }
         }
         Ok(policy)
