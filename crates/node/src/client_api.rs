@@ -24,7 +24,7 @@ use crate::rejections::Rejections;
 use crate::repeated_writes::without_copies;
 use crate::runtime;
 use crate::security::{Gate, Origin};
-use crate::server::{ClientCall, NodeRequest, OperatorOp, OperatorRequest};
+use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
 use crate::web_origin::WebOrigin;
 
@@ -129,17 +129,21 @@ impl ClientApi {
         result
     }
 
-    /// Changes a data type, and returns its new value. The coordinator of the change may have missed earlier changes while it
-    /// was down, so the value also includes what a get finds.
-    pub async fn change_and_read(
+    /// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed
+    /// earlier changes while it was down, so that value also includes what a get finds.
+    pub async fn update(
         &self,
         request: RequestId,
         key: &Key,
         change: ClientOp,
         timeout: Option<Duration>,
+        returns_value: bool,
     ) -> Result<Answer, ClientError> {
         let n = if let ClientOp::Update { options, .. } = &change { options.n } else { None };
         let changed = self.execute(request, key, change, timeout).await?;
+        if !returns_value {
+            return Ok(changed);
+        }
         let read = ClientOp::Get(ReadOptions { n, ..ReadOptions::default() });
         let Ok(found) = self.execute(new_request_id(), key, read, timeout).await else {
             // An error would say that the change has failed.
@@ -159,20 +163,16 @@ impl ClientApi {
         let (answer, response) = oneshot::channel();
         let stopping = || AdminError::new("stopping", "the node is stopping");
         self.node_requests.send(request(answer)).await.map_err(|_| stopping())?;
-        match timeout(RESPONSE_TIMEOUT, response).await {
-            Ok(response) => response.map_err(|_| stopping()),
-            Err(_) => {
-                let message =
-                    format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
-                Err(AdminError::new("timeout", message))
-            }
-        }
+        let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
+            let message = format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
+            return Err(AdminError::new("timeout", message));
+        };
+        response.map_err(|_| stopping())
     }
 
     /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
-        let op = op.into();
-        self.send_request(|answer| NodeRequest::Admin(OperatorRequest { op, answer })).await?
+        self.send_request(|answer| NodeRequest::Admin(op.into(), answer)).await?
     }
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.

@@ -36,7 +36,7 @@ use crate::report::NodeInfo;
 use crate::runtime::{self, Clock, JoinSet};
 use crate::saved_cluster::SavedCluster;
 use crate::security::{Gate, SharedPolicy};
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, StopReason};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
 use crate::stop::StopSignal;
 use crate::tls::{Certificates, Transport};
 
@@ -77,7 +77,8 @@ impl StartError {
 /// The reason why a running node stopped without a request to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The store failed. Everything that was acknowledged is durable. A restart opens the store again.
+    /// The store failed. Everything that was acknowledged is durable. The store refuses every operation until a restart
+    /// opens it again, so a node that went on would answer every request at once with an error.
     #[error("the store failed")]
     StoreFailed,
     /// The data directory is an old copy: peers have seen a later boot of this store. The copy may contain data that
@@ -102,7 +103,7 @@ pub struct RunningNode {
     pub peer: SocketAddr,
     stop: watch::Sender<bool>,
     server_stop: watch::Sender<bool>,
-    server: JoinHandle<Result<StoreHandle, StopReason>>,
+    server: JoinHandle<Result<StoreHandle, RunError>>,
     clients: JoinHandle<()>,
     /// The task that accepts connections from peers. The tasks that send messages to peers belong to the server task.
     listener: JoinHandle<()>,
@@ -126,7 +127,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let pb = listen_if_set("pb", settings.file.pb).await?;
     let (tls, gate) = open_security(&settings)?;
     let watchers = watch(&tls, &gate);
-    let security = gate.shared();
+    let security = gate.shared.clone();
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
@@ -157,7 +158,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_bytes_max: file.header_bytes_max as usize,
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
-    let inbox = Inbox { credentials, roster: peers.roster(), rejections, peer_inputs };
+    let inbox = Inbox { credentials, roster: peers.roster.clone(), rejections, peer_inputs };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, security);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
@@ -191,7 +192,7 @@ fn watch(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
     let mut watchers = JoinSet::new();
     watchers.spawn(tls.peers.clone().watch());
     watchers.spawn(tls.clients.clone().watch());
-    if let Some(users) = gate.policy_file() {
+    if let Some(users) = gate.file.clone() {
         watchers.spawn(users.watch());
     }
     watchers
@@ -264,10 +265,8 @@ async fn listen_if_set(
     key: &'static str,
     address: Option<SocketAddr>,
 ) -> Result<Option<TcpListener>, StartError> {
-    match address {
-        Some(address) => listen(key, address).await.map(Some),
-        None => Ok(None),
-    }
+    let Some(address) = address else { return Ok(None) };
+    listen(key, address).await.map(Some)
 }
 
 /// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
@@ -422,19 +421,15 @@ impl RunningNode {
             result => return Err(run_error(result)),
         };
         self.listener.abort();
-        match runtime::blocking(move || store.close()).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(error)) => Err(RunError::Close(error.to_string())),
-            Err(error) => Err(RunError::Close(error.to_string())),
-        }
+        let closed = runtime::blocking(move || store.close().map_err(|error| error.to_string())).await;
+        closed.unwrap_or_else(|error| Err(error.to_string())).map_err(RunError::Close)
     }
 }
 
-fn run_error(result: Result<Result<StoreHandle, StopReason>, JoinError>) -> RunError {
+fn run_error(result: Result<Result<StoreHandle, RunError>, JoinError>) -> RunError {
     match result {
         Ok(Ok(_)) => RunError::Broken("it stopped without being told to".to_owned()),
-        Ok(Err(StopReason::StoreFailed)) => RunError::StoreFailed,
-        Ok(Err(StopReason::Outdated { seen, number })) => RunError::Outdated { seen, number },
+        Ok(Err(error)) => error,
         Err(error) => RunError::Broken(error.to_string()),
     }
 }

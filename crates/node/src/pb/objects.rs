@@ -1,18 +1,17 @@
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_riak::pb::message::{
-    RpbBucketKeyPreflistItem, RpbDelReq, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetReq,
-    RpbGetResp, RpbPutReq, RpbPutResp,
+    RpbDelReq, RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetReq, RpbGetResp, RpbPutReq,
+    RpbPutResp,
 };
 use cartwheel_riak::pb::{Delete, Get, Put, Refusal, key_of, request_id};
 
 use crate::client_api::{ClientApi, new_request_id};
-use crate::report::PreflistItem;
 use crate::server::NodeRequest;
 
 pub(super) async fn get(api: &ClientApi, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
     let get = Get::new(request, &api.defaults)?;
-    get.answer(api.execute(new_request_id(), get.key(), get.op(), get.timeout()).await)
+    get.answer(&api.execute(new_request_id(), &get.key, get.op(), get.timeout).await?)
 }
 
 pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
@@ -23,22 +22,20 @@ pub(super) async fn put(api: &ClientApi, request: RpbPutReq) -> Result<RpbPutRes
         return Err(Refusal::ValueTooLarge { limit });
     }
     let key = put.key(id)?;
-    let result = api.execute(id, &key, put.op(), put.timeout()).await;
-    put.answer(&key, result)
+    put.answer(&key, &api.execute(id, &key, put.op(), put.timeout).await?)
 }
 
 pub(super) async fn delete(api: &ClientApi, request: &RpbDelReq) -> Result<(), Refusal> {
     let Some(delete) = Delete::new(request, &api.defaults)? else { return Ok(()) };
     let id = request_id_or_new(request.request_id.as_ref())?;
-    let context = match delete.context() {
+    let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            let read = api.execute(id, delete.key(), delete.read_op(), delete.timeout()).await;
-            delete.context_from_read(read)?
+            Delete::context_from_read(&api.execute(id, &delete.key, delete.read_op(), delete.timeout).await?)
         }
     };
     if let Some(context) = context {
-        api.execute(id, delete.key(), delete.write_op(context), delete.timeout()).await?;
+        api.execute(id, &delete.key, delete.write_op(context), delete.timeout).await?;
     }
     Ok(())
 }
@@ -50,13 +47,7 @@ pub(super) async fn preflist(
 ) -> Result<RpbGetBucketKeyPreflistResp, Refusal> {
     let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
     let preflist = api.send_request(|answer| NodeRequest::PreferenceList(key, answer)).await;
-    let preflist = preflist.map_err(|refused| Refusal::Other(refused.message))?;
-    let item = |PreflistItem { partition, node, is_home }| RpbBucketKeyPreflistItem {
-        partition: i64::from(partition),
-        node: Bytes::from(node),
-        primary: is_home,
-    };
-    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.into_iter().map(item).collect() })
+    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(|refused| Refusal::Other(refused.message))? })
 }
 
 /// Returns the request id that the client has chosen, or a new one. A client that repeats a request must send the same

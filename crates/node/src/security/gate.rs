@@ -36,10 +36,17 @@ pub(crate) struct Origin {
 }
 
 /// The reason for refusing a request: the error for the client, and the reason for the log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
 pub(crate) struct Denial {
     pub refusal: Refusal,
     pub reason: String,
+}
+
+impl Denial {
+    pub fn unauthenticated(reason: String) -> Self {
+        Self { refusal: Refusal::Unauthenticated, reason }
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -76,8 +83,8 @@ struct MergedPolicy {
 }
 
 pub(crate) struct Gate {
-    file: Option<Arc<ReloadedFiles<Policy>>>,
-    shared: SharedPolicy,
+    pub file: Option<Arc<ReloadedFiles<Policy>>>,
+    pub shared: SharedPolicy,
     merged: Mutex<Option<MergedPolicy>>,
     checks: PasswordChecks,
     code: hmac::Key,
@@ -103,14 +110,6 @@ impl Gate {
         })
     }
 
-    pub fn policy_file(&self) -> Option<Arc<ReloadedFiles<Policy>>> {
-        self.file.clone()
-    }
-
-    pub fn shared(&self) -> SharedPolicy {
-        self.shared.clone()
-    }
-
     pub fn policy(&self) -> Arc<Policy> {
         let shared = self.shared.load();
         let Some(file) = self.file.as_ref().map(|file| file.present()) else { return shared };
@@ -134,7 +133,7 @@ impl Gate {
         }
         match self.identify(&policy, origin, headers).await {
             Ok(name) => Ok(Principal::User { name, policy }),
-            Err(LoginError::Rejected(reason)) => Err(Denial { refusal: Refusal::Unauthenticated, reason }),
+            Err(LoginError::Rejected(reason)) => Err(Denial::unauthenticated(reason)),
             Err(LoginError::TooManyChecks) => {
                 Err(Denial { refusal: Refusal::TooManyPasswordChecks, reason: TOO_MANY_CHECKS.to_owned() })
             }
@@ -181,10 +180,7 @@ impl Gate {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or("credentials that are not HTTP Basic")?,
             // The certificate contains the name of its user.
-            None => match origin.proof.common_name() {
-                Some(name) => (name.to_owned(), String::new()),
-                None => return Err("no credentials".into()),
-            },
+            None => (origin.proof.common_name().ok_or("no credentials")?.to_owned(), String::new()),
         };
         self.authenticate(policy, origin, name, password).await
     }

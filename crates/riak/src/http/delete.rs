@@ -7,12 +7,10 @@ use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
-use http::request::Parts;
 
-use super::call::Defaults;
+use super::call::Head;
 use super::condition::Preconditions;
 use super::fields;
-use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use super::route::BucketPath;
@@ -21,40 +19,30 @@ use super::route::BucketPath;
 /// the existing versions.
 #[derive(Clone, Debug)]
 pub struct Delete {
-    key: Key,
+    pub key: Key,
     context: Option<Context>,
     read: ReadOptions,
     write: WriteOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     preconditions: Preconditions,
 }
 
 impl Delete {
-    pub(super) fn parse(
-        path: &BucketPath,
-        key: &[u8],
-        head: &Parts,
-        defaults: &Defaults,
-    ) -> Result<Self, Refusal> {
-        let query = Query::parse(head.uri.query(), defaults);
+    pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         let header = "X-Riak-If-Not-Modified";
         if head.headers.contains_key(header) {
             return Err(Refusal::Condition { header });
         }
-        let (key, context) = (path.key(key)?, fields::context(&head.headers, fields::VCLOCK)?);
-        let (read, write) = query.delete_options()?;
+        let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
+        let (read, write) = head.query.delete_options()?;
         Ok(Self {
             key,
             context,
             read,
             write,
-            timeout: query.timeout()?,
-            preconditions: Preconditions::for_delete(&head.headers),
+            timeout: head.query.timeout()?,
+            preconditions: Preconditions::for_delete(head.headers),
         })
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
     }
 
     /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the
@@ -74,30 +62,22 @@ impl Delete {
         request: RequestId,
         result: &Result<Answer, ClientError>,
     ) -> Result<Context, Box<Response>> {
-        if let Ok(answer) = result
-            && answer.siblings.by_request(request).is_some()
-        {
-            return Ok(self.context.clone().unwrap_or_else(|| answer.context()));
-        }
-        let failed = result.as_ref().ok().and_then(|answer| self.preconditions.refusal(answer));
-        let response = match (result, failed) {
-            (Ok(_), Some(failed)) => failed,
-            (Ok(answer), None) if answer.siblings.is_found() => {
-                return Ok(self.context.clone().unwrap_or_else(|| answer.context()));
-            }
-            (Ok(answer), None) => response::not_found(answer),
-            (Err(ClientError::NoType), _) => response::no_type(&self.key),
-            (Err(error), _) => response::failed(error),
+        let context = |answer: &Answer| self.context.clone().unwrap_or_else(|| answer.context());
+        let response = match result {
+            Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
+            Ok(answer) => match self.preconditions.refusal(answer) {
+                Some(failed) => failed,
+                None if answer.siblings.is_found() => return Ok(context(answer)),
+                None => response::not_found(answer),
+            },
+            Err(ClientError::NoType) => response::no_type(&self.key),
+            Err(error) => response::failed(error),
         };
         Err(Box::new(response::vary_encoding(response)))
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {
         ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 
     pub fn render(&self, result: &Result<Answer, ClientError>) -> Response {

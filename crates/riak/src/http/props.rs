@@ -2,11 +2,10 @@
 
 use cartwheel_core::membership::{Props, PropsError, TypeError};
 use http::header::CONTENT_TYPE;
-use http::request::Parts;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::call::Defaults;
+use super::call::{Defaults, Head};
 use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response};
@@ -14,8 +13,8 @@ use crate::props::{self, Owner, OwnerProps, PropertyError};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BucketProps {
-    owner: Owner,
-    verb: PropsVerb,
+    pub owner: Owner,
+    pub verb: PropsVerb,
     defaults: Defaults,
 }
 
@@ -28,24 +27,16 @@ pub enum PropsVerb {
 }
 
 impl BucketProps {
-    pub(super) fn parse(owner: Owner, head: &Parts, defaults: &Defaults) -> Result<Self, Refusal> {
-        let verb = match head.method {
+    pub(super) fn parse(owner: Owner, head: &Head) -> Result<Self, Refusal> {
+        let verb = match *head.method {
             Method::PUT => PropsVerb::Set,
             Method::DELETE => PropsVerb::Reset,
             _ => PropsVerb::Show,
         };
-        if verb == PropsVerb::Set && !is_json(&head.headers) {
+        if verb == PropsVerb::Set && !is_json(head.headers) {
             return Err(Refusal::NotJson);
         }
-        Ok(Self { owner, verb, defaults: *defaults })
-    }
-
-    pub fn owner(&self) -> &Owner {
-        &self.owner
-    }
-
-    pub fn verb(&self) -> PropsVerb {
-        self.verb
+        Ok(Self { owner, verb, defaults: *head.query.defaults })
     }
 
     /// Parses the body, a JSON object with `props`.

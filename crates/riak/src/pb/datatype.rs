@@ -12,13 +12,12 @@ use cartwheel_core::datatype::{Kind, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::{Bucket, EffectiveProps};
 use cartwheel_core::version::{Context, Policy};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;
 
 use super::get::timeout;
 use super::message::{
-    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
-    RpbCounterUpdateReq, RpbCounterUpdateResp,
+    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterUpdateReq,
 };
 use super::names::{bucket_of, generate_key, key_of};
 use super::quorum;
@@ -51,10 +50,10 @@ fn non_zero(value: Option<u32>) -> Option<u32> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DtFetch {
-    bucket: Bucket,
-    key: Key,
+    pub bucket: Bucket,
+    pub key: Key,
     options: ReadOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     wants_context: bool,
 }
 
@@ -78,44 +77,31 @@ impl DtFetch {
         })
     }
 
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self) -> ClientOp {
         ClientOp::Get(self.options)
     }
 
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
-    }
-
-    pub fn answer(&self, kind: Kind, result: Result<Answer, ClientError>) -> Result<DtFetchResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, kind: Kind, answer: &Answer) -> DtFetchResp {
         let value = MergedValue::of(&answer.siblings, kind).value;
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
-        Ok(DtFetchResp {
+        DtFetchResp {
             context: with_context.then(|| encode_context(&answer.context())),
             data_type: values::type_of(kind).into(),
             value: value.map(|value| values::value(value.state())),
-        })
+        }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DtUpdate {
-    bucket: Bucket,
+    pub bucket: Bucket,
     /// `None`: the node generates the key.
     key: Option<Key>,
     op: Op,
     context: Option<Context>,
     options: WriteOptions,
-    timeout: Option<Duration>,
-    returns_value: bool,
+    pub timeout: Option<Duration>,
+    pub returns_value: bool,
     wants_context: bool,
 }
 
@@ -145,10 +131,6 @@ impl DtUpdate {
         })
     }
 
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
     pub fn value_bytes(&self) -> u64 {
         self.op.value_bytes()
     }
@@ -175,12 +157,7 @@ impl DtUpdate {
         Ok(ClientOp::Update { op, context: self.context.clone(), options: self.options.clone() })
     }
 
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
-    }
-
-    pub fn answer(&self, key: &Key, result: Result<Answer, ClientError>) -> Result<DtUpdateResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, key: &Key, answer: &Answer) -> DtUpdateResp {
         let kind = self.op.kind();
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
         let mut response = DtUpdateResp { key: generated_key, ..DtUpdateResp::default() };
@@ -192,17 +169,17 @@ impl DtUpdate {
                 values::into_update(value.state(), &mut response);
             }
         }
-        Ok(response)
+        response
     }
 }
 
 /// A request to read or change one of Riak's older counters. They are in buckets of the default type that keep siblings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LegacyCounter {
-    bucket: Bucket,
-    key: Key,
+    pub bucket: Bucket,
+    pub key: Key,
     op: ClientOp,
-    returns_value: bool,
+    pub returns_value: bool,
 }
 
 impl LegacyCounter {
@@ -236,14 +213,6 @@ impl LegacyCounter {
         Ok(Self { bucket: bucket_of(None, bucket), key: key_of(None, bucket, key)?, op, returns_value })
     }
 
-    pub fn bucket(&self) -> &Bucket {
-        &self.bucket
-    }
-
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         match &self.op {
             ClientOp::Update { .. } if props.policy != Policy::KeepSiblings => {
@@ -253,18 +222,7 @@ impl LegacyCounter {
         }
     }
 
-    pub fn answer_get(&self, result: Result<Answer, ClientError>) -> Result<RpbCounterGetResp, Refusal> {
-        Ok(RpbCounterGetResp { value: self.value(&result?) })
-    }
-
-    pub fn answer_update(
-        &self,
-        result: Result<Answer, ClientError>,
-    ) -> Result<RpbCounterUpdateResp, Refusal> {
-        Ok(RpbCounterUpdateResp { value: self.value(&result?) })
-    }
-
-    fn value(&self, answer: &Answer) -> Option<i64> {
+    pub fn value(&self, answer: &Answer) -> Option<i64> {
         let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value)?;
         values::value(value.state()).counter_value
     }
@@ -293,7 +251,7 @@ mod tests {
             ..DtUpdateReq::default()
         };
         let update = DtUpdate::new(request, &defaults).expect("an update");
-        assert_eq!(update.timeout(), None);
+        assert_eq!(update.timeout, None);
         assert_eq!(update.options, WriteOptions { sloppy: true, ..WriteOptions::default() });
 
         let request = RpbCounterUpdateReq {

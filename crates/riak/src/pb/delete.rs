@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 
 use super::get::timeout;
 use super::message::RpbDelReq;
@@ -16,11 +16,12 @@ use crate::http::Defaults;
 /// A request to delete a key. If the client sends no context, the node has to read the key first, as for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
-    key: Key,
-    context: Option<Context>,
+    pub key: Key,
+    /// `None`: the node has to read the key first.
+    pub context: Option<Context>,
     read: ReadOptions,
     write: WriteOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 impl Delete {
@@ -58,31 +59,17 @@ impl Delete {
         }))
     }
 
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
-    /// Returns `None` if the node has to read the key first.
-    pub fn context(&self) -> Option<&Context> {
-        self.context.as_ref()
-    }
-
     pub fn read_op(&self) -> ClientOp {
         ClientOp::Get(self.read)
     }
 
     /// Returns the context for the tombstone from the result of this read. `None`: the key does not exist, so there is nothing
     /// to delete.
-    pub fn context_from_read(&self, result: Result<Answer, ClientError>) -> Result<Option<Context>, Refusal> {
-        let answer = result?;
-        Ok(answer.siblings.is_found().then(|| answer.context()))
+    pub fn context_from_read(answer: &Answer) -> Option<Context> {
+        answer.siblings.is_found().then(|| answer.context())
     }
 
     pub fn write_op(&self, context: Context) -> ClientOp {
         ClientOp::Put { context, value: Value::Tombstone, options: self.write.clone() }
-    }
-
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
     }
 }

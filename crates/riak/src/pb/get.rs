@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions};
+use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
 use cartwheel_wire::encode_context;
 
 use super::message::{RpbGetReq, RpbGetResp};
@@ -16,9 +16,9 @@ use crate::http::Defaults;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Get {
-    key: Key,
+    pub key: Key,
     options: ReadOptions,
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
     known_context: Option<Context>,
     extent: Extent,
     wants_deleted_vclock: bool,
@@ -47,20 +47,11 @@ impl Get {
         })
     }
 
-    pub fn key(&self) -> &Key {
-        &self.key
-    }
-
     pub fn op(&self) -> ClientOp {
         ClientOp::Get(self.options)
     }
 
-    pub fn timeout(&self) -> Option<Duration> {
-        self.timeout
-    }
-
-    pub fn answer(&self, result: Result<Answer, ClientError>) -> Result<RpbGetResp, Refusal> {
-        let answer = result?;
+    pub fn answer(&self, answer: &Answer) -> Result<RpbGetResp, Refusal> {
         let context = answer.context();
         let vclock = || Some(encode_context(&context));
         if !answer.siblings.is_found() {
@@ -71,7 +62,7 @@ impl Get {
         if self.known_context.as_ref() == Some(&context) {
             return Ok(RpbGetResp { unchanged: Some(true), ..RpbGetResp::default() });
         }
-        let content = versions::contents(&answer, self.extent)?;
+        let content = versions::contents(answer, self.extent)?;
         Ok(RpbGetResp { content, vclock: vclock(), unchanged: None })
     }
 }
