@@ -56,19 +56,21 @@ pub struct Bucket {
 }
 
 impl Latency {
+    /// Checks the distribution of the setting `key`.
+    pub(super) fn check(&self, key: &str) -> Result<(), (String, String)> {
+        self.problem().map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
+    }
+
     /// Checks the parameters. It returns the name of a wrong setting, and a message that says what is allowed.
-    pub(crate) fn problem(&self) -> Option<(&'static str, String)> {
+    fn problem(&self) -> Option<(&'static str, String)> {
         match self {
-            Self::Uniform { min, max } if min > max => {
-                Some(("min", format!("{min} is above max; allowed: at most {max}")))
-            }
             Self::LogNormal { sigma, .. } if !(0.0..=3.0).contains(sigma) => {
                 Some(("sigma", format!("{sigma}; allowed: 0 to 3")))
             }
             Self::Pareto { alpha, .. } if !(0.1..=100.0).contains(alpha) => {
                 Some(("alpha", format!("{alpha}; allowed: 0.1 to 100")))
             }
-            Self::Pareto { min, max, .. } if min > max => {
+            Self::Uniform { min, max } | Self::Pareto { min, max, .. } if min > max => {
                 Some(("min", format!("{min} is above max; allowed: at most {max}")))
             }
             Self::Mixture { of } if of.iter().all(|share| share.weight == 0) => {

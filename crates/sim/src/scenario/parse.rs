@@ -1,6 +1,7 @@
 //! Reads scenario files. Each mistake is reported in one line that names the place, the problem and the allowed values.
 
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use cartwheel_core::flaw::Flaw;
@@ -8,7 +9,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 use cartwheel_toml::{Mistake, find_line};
 
-use super::{Fault, Latency, Promise, Scenario, Span};
+use super::{Fault, Promise, Scenario, Span};
 
 const NODES_MAX: u32 = 1_000;
 
@@ -79,16 +80,17 @@ impl Scenario {
     /// Checks the rules that the types cannot express.
     pub(crate) fn check(&self) -> Result<(), (String, String)> {
         self.check_cluster()?;
-        self.check_latencies()?;
+        self.network.latency.check("network.latency")?;
+        self.network.reordering_delay.check("network.reordering_delay")?;
+        self.disk.read.check("disk.read")?;
+        self.disk.write.check("disk.write")?;
+        self.disk.sync.check("disk.sync")?;
         self.workload.check()?;
         self.check_progress()?;
         self.check_visits()?;
         self.check_faults()?;
         self.check_museum()?;
-        if self.clock.drift_max_ppm >= 1_000_000 {
-            let message = format!("{}; allowed: 0 to 999999", self.clock.drift_max_ppm);
-            return Err(("clock.drift_max_ppm".into(), message));
-        }
+        check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
         if let Some(listing) = self.listing {
             check_interval("listing.every", listing.every)?;
         }
@@ -99,12 +101,8 @@ impl Scenario {
     fn check_cluster(&self) -> Result<(), (String, String)> {
         let cluster = &self.cluster;
         let wrong = |key: &str, message: String| Err((format!("cluster.{key}"), message));
-        if !(1..=NODES_MAX).contains(&cluster.nodes) {
-            return wrong("nodes", format!("{}; allowed: 1 to {NODES_MAX}", cluster.nodes));
-        }
-        if cluster.n == 0 || u32::from(cluster.n) > cluster.nodes {
-            return wrong("n", format!("{}; allowed: 1 to {} (cluster.nodes)", cluster.n, cluster.nodes));
-        }
+        check_range("cluster.nodes", cluster.nodes, 1..=NODES_MAX, None)?;
+        check_range("cluster.n", cluster.n.into(), 1..=cluster.nodes, Some("cluster.nodes"))?;
         for (key, quorum) in [("r", cluster.r), ("w", cluster.w)] {
             if let Err(InvalidRequest::Quorum { asked, n }) = quorum.0.resolve(Quorum::Majority, cluster.n) {
                 return wrong(key, format!("{asked}; allowed: 1 to {n} (cluster.n), one, quorum, all"));
@@ -113,27 +111,16 @@ impl Scenario {
         if let Err(error) = Ring::new(&[NodeId(1)], cluster.partitions, 1) {
             return wrong("partitions", error.to_string());
         }
-        if cluster.suspect_after == 0 {
-            return wrong("suspect_after", "0; allowed: 1 or more".into());
-        }
-        if cluster.nodes.saturating_add(cluster.spares) > NODES_MAX {
-            return wrong(
-                "spares",
-                format!("{}; allowed: 0 to {}", cluster.spares, NODES_MAX - cluster.nodes),
-            );
-        }
+        check_nonzero("cluster.suspect_after", cluster.suspect_after.into())?;
+        check_range("cluster.spares", cluster.spares, 0..=NODES_MAX - cluster.nodes, None)?;
         if cluster.swim_interval.ns() < 10_000_000 {
             return wrong("swim_interval", format!("{}; allowed: 10ms or more", cluster.swim_interval));
         }
         check_interval("cluster.gossip_interval", cluster.gossip_interval)?;
         check_interval("cluster.request_timeout", cluster.request_timeout)?;
         check_interval("cluster.replica_timeout", cluster.replica_timeout)?;
-        if cluster.hint_bytes_max == 0 {
-            return wrong("hint_bytes_max", "0; allowed: 1 or more".into());
-        }
-        if cluster.siblings_bytes_max == Some(0) {
-            return wrong("siblings_bytes_max", "0; allowed: 1 or more".into());
-        }
+        check_nonzero("cluster.hint_bytes_max", cluster.hint_bytes_max)?;
+        check_nonzero("cluster.siblings_bytes_max", cluster.siblings_bytes_max.unwrap_or(u64::MAX))?;
         if let Some(target) = cluster.background_latency_target.0 {
             positive("cluster.background_latency_target", target)?;
         }
@@ -150,22 +137,6 @@ impl Scenario {
         check_interval("cluster.hint_interval", cluster.hint_interval)
     }
 
-    fn check_latencies(&self) -> Result<(), (String, String)> {
-        let named: [(&str, &Latency); 5] = [
-            ("network.latency", &self.network.latency),
-            ("network.reordering_delay", &self.network.reordering_delay),
-            ("disk.read", &self.disk.read),
-            ("disk.write", &self.disk.write),
-            ("disk.sync", &self.disk.sync),
-        ];
-        for (name, latency) in named {
-            if let Some((key, message)) = latency.problem() {
-                return Err((format!("{name}.{key}"), message));
-            }
-        }
-        Ok(())
-    }
-
     fn check_museum(&self) -> Result<(), (String, String)> {
         let Some(museum) = &self.museum else { return Ok(()) };
         if museum.flaw.parse::<Flaw>().is_err() {
@@ -173,42 +144,27 @@ impl Scenario {
             return Err(("museum.flaw".into(), format!("{}; allowed: {all}", museum.flaw)));
         }
         let known = Promise::oracles();
-        match museum.oracles.iter().find(|oracle| !known.contains(*oracle)) {
-            Some(oracle) => {
-                let all = known.into_iter().collect::<Vec<_>>().join(", ");
-                Err(("museum.oracles".into(), format!("{oracle}; allowed: {all}")))
-            }
-            None => Ok(()),
-        }
+        let Some(unknown) = museum.oracles.iter().find(|name| !known.contains(*name)) else { return Ok(()) };
+        Err(("museum.oracles".into(), format!("{unknown}; allowed: {}", Vec::from_iter(known).join(", "))))
     }
 
     fn check_visits(&self) -> Result<(), (String, String)> {
         let (workload, nodes) = (&self.workload, self.cluster.nodes);
-        let (kind, named) = (workload.kind.name(), workload.kind.keys_name());
+        let clients = format!("workload.{}.clients", workload.kind.name());
+        let keys = format!("workload.{}.{}", workload.kind.name(), workload.kind.keys_name());
+        let last_key = format!("{keys} - 1");
         for (index, visit) in self.visit.iter().enumerate() {
-            let wrong = |key: &str, message: String| Err((format!("visit[{index}]{key}"), message));
-            let (client, clients) = (visit.client, workload.clients);
-            if !(1..=clients).contains(&client) {
-                let message = format!("{client}; allowed: 1 to {clients} (workload.{kind}.clients)");
-                return wrong(".client", message);
-            }
-            if visit.cart >= workload.keys {
-                let last = workload.keys - 1;
-                let message = format!("{}; allowed: 0 to {last} (workload.{kind}.{named} - 1)", visit.cart);
-                return wrong(".cart", message);
-            }
-            if !(1..=workload.keys).contains(&visit.reads) {
-                let message =
-                    format!("{}; allowed: 1 to {} (workload.{kind}.{named})", visit.reads, workload.keys);
-                return wrong(".reads", message);
-            }
+            let key = format!("visit[{index}]");
+            check_range(&format!("{key}.client"), visit.client, 1..=workload.clients, Some(&clients))?;
+            check_range(&format!("{key}.cart"), visit.cart, 0..=workload.keys - 1, Some(&last_key))?;
+            check_range(&format!("{key}.reads"), visit.reads, 1..=workload.keys, Some(&keys))?;
             if let Some(node) = visit.nodes().find(|node| !(1..=nodes).contains(node)) {
-                return wrong("", format!("node {node}; allowed: 1 to {nodes} (cluster.nodes)"));
+                return Err((key, format!("node {node}; allowed: 1 to {nodes} (cluster.nodes)")));
             }
             let needed = if visit.does.reads_first() { visit.read } else { visit.write };
             if needed.is_none() {
                 let message = "allowed: with a `read`, or, when it does `add_blindly` or `update`, a `write`";
-                return wrong("", message.into());
+                return Err((key, message.into()));
             }
         }
         Ok(())
@@ -262,12 +218,8 @@ impl Scenario {
                     return wrong(&format!(".{}", fault.name()), message);
                 }
             }
-            Fault::LateLink { percent, .. } if !(1..=100).contains(percent) => {
-                return wrong(".late_link.percent", format!("{percent}; allowed: 1 to 100"));
-            }
-            Fault::SlowNode { factor: 0, .. } => {
-                return wrong(".slow_node.factor", "0; allowed: 1 or more".into());
-            }
+            Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
+            Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,
             Fault::ReadErrors { one_in: 0, .. } | Fault::WriteErrors { one_in: 0, .. } => {
                 return wrong("", "one_in 0; allowed: 1 or more".into());
             }
@@ -281,6 +233,24 @@ impl Scenario {
         }
         Ok(())
     }
+}
+
+/// Checks that `value` is in `range`. `limit` names the setting that determines the end of the range.
+pub(super) fn check_range(
+    key: &str,
+    value: u32,
+    range: RangeInclusive<u32>,
+    limit: Option<&str>,
+) -> Result<(), (String, String)> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    let limit = limit.map(|limit| format!(" ({limit})")).unwrap_or_default();
+    Err((key.into(), format!("{value}; allowed: {} to {}{limit}", range.start(), range.end())))
+}
+
+fn check_nonzero(key: &str, value: u64) -> Result<(), (String, String)> {
+    if value == 0 { Err((key.into(), "0; allowed: 1 or more".into())) } else { Ok(()) }
 }
 
 /// Refuses intervals so short that a run would hardly make progress.

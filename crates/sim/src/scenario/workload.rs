@@ -4,6 +4,7 @@ mod file;
 
 use serde::{Deserialize, Serialize};
 
+use super::parse::check_range;
 use super::{Latency, Probability};
 
 /// The maximum number of clients, and of keys.
@@ -192,30 +193,18 @@ impl WorkloadSpec {
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         let section = format!("workload.{}", self.kind.name());
         let wrong = |key: &str, message: String| Err((format!("{section}.{key}"), message));
-        let named = self.kind.keys_name();
-        for (key, value) in [("clients", self.clients), (named, self.keys)] {
-            if !(1..=COUNT_MAX).contains(&value) {
-                return wrong(key, format!("{value}; allowed: 1 to {COUNT_MAX}"));
-            }
-        }
-        if !(1..=self.keys).contains(&self.buckets) {
-            let message = format!("{}; allowed: 1 to {} ({section}.{named})", self.buckets, self.keys);
-            return wrong("buckets", message);
-        }
+        let keys = format!("{section}.{}", self.kind.keys_name());
+        check_range(&format!("{section}.clients"), self.clients, 1..=COUNT_MAX, None)?;
+        check_range(&keys, self.keys, 1..=COUNT_MAX, None)?;
+        check_range(&format!("{section}.buckets"), self.buckets, 1..=self.keys, Some(&keys))?;
         match &self.arrivals {
-            ArrivalSpec::Closed { think } => {
-                if let Some((key, message)) = think.problem() {
-                    return wrong(&format!("think.{key}"), message);
-                }
-            }
+            ArrivalSpec::Closed { think } => think.check(&format!("{section}.think"))?,
             ArrivalSpec::Open { rate } if !(0.001..=1e6).contains(rate) => {
                 return wrong("rate", format!("{rate}; allowed: 0.001 to 1000000 visits a second"));
             }
             ArrivalSpec::Open { .. } => {}
         }
-        if let Some((key, message)) = self.restart_after.problem() {
-            return wrong(&format!("restart_after.{key}"), message);
-        }
+        self.restart_after.check(&format!("{section}.restart_after"))?;
         if let Some((key, message)) = self.popularity.as_ref().and_then(PopularitySpec::problem) {
             return wrong(&format!("popularity.{key}"), message);
         }
