@@ -49,10 +49,7 @@ impl Simulator<'_> {
         self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
         match fault {
             Fault::Crash { lasts, node, .. } => self.crash(node - 1, *lasts),
-            Fault::Kill { lasts, node, .. } => {
-                let has_stopped = self.kill(node - 1).is_some();
-                self.keep_down(node - 1, has_stopped, *lasts);
-            }
+            Fault::Kill { lasts, node, .. } => self.kill(node - 1, *lasts),
             Fault::Restart { lasts, node, .. } => self.restart(node - 1, *lasts),
             Fault::RestoreDisk { lasts, node, back, .. } => self.restore_disk(node - 1, *lasts, *back, 0),
             Fault::StartCopy { lasts, node, back, starts, .. } => {
@@ -90,12 +87,16 @@ impl Simulator<'_> {
                 self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node: node - 1 }));
             }
             Fault::DamageDisk { lasts, node, what, .. } => self.damage_disk(node - 1, *lasts, *what),
-            Fault::ReadErrors { .. }
-            | Fault::WriteErrors { .. }
-            | Fault::SyncErrors { .. }
-            | Fault::DiskFull { .. } => {
-                self.inject_disk_errors(fault);
+            Fault::ReadErrors { lasts, node, one_in, .. } => {
+                self.processes[*node as usize - 1].disk_errors.reads = (self.now + lasts.ns(), *one_in);
             }
+            Fault::WriteErrors { lasts, node, one_in, .. } => {
+                self.processes[*node as usize - 1].disk_errors.writes = (self.now + lasts.ns(), *one_in);
+            }
+            Fault::SyncErrors { lasts, node, one_in, .. } => {
+                self.processes[*node as usize - 1].disk_errors.syncs = (self.now + lasts.ns(), *one_in);
+            }
+            Fault::DiskFull { lasts, node, .. } => self.fill_disk(node - 1, *lasts),
             Fault::Join { .. } | Fault::Leave { .. } | Fault::Replace { .. } | Fault::Remove { .. } => {
                 self.request_membership_change(fault);
             }
@@ -179,26 +180,12 @@ impl Simulator<'_> {
         }
     }
 
-    fn inject_disk_errors(&mut self, fault: &Fault) {
-        match fault {
-            Fault::ReadErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.reads = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::WriteErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.writes = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::SyncErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.syncs = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::DiskFull { lasts, node, .. } => {
-                let process = &mut self.processes[*node as usize - 1];
-                process.disk_errors.writes = (self.now + lasts.ns(), 1);
-                process.disk.set_full(true);
-                self.count(Counter::FullDisks);
-                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node: node - 1 }));
-            }
-            _ => {}
-        }
+    fn fill_disk(&mut self, node: u32, lasts: Span) {
+        let process = &mut self.processes[node as usize];
+        process.disk_errors.writes = (self.now + lasts.ns(), 1);
+        process.disk.set_full(true);
+        self.count(Counter::FullDisks);
+        self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
     }
 
     /// Adds `fault` to each link between different nodes for which `is_selected` returns true. `is_selected` gets node
@@ -251,13 +238,31 @@ impl Simulator<'_> {
     }
 
     pub(super) fn crash(&mut self, node: u32, lasts: Span) {
-        let has_stopped = self.lose_power(node).is_some();
+        let has_stopped = self.lose_power(node);
         self.keep_down(node, has_stopped, lasts);
     }
 
+    /// Kills the process of a node, which has no time to sync its updates.
+    fn kill(&mut self, node: u32, lasts: Span) {
+        let was_running = self.processes[node as usize].node.take().is_some();
+        if was_running {
+            let loss = self.processes[node as usize].disk.kill();
+            self.count_loss(node, &loss, Counter::Kills);
+            self.finish_stop(node);
+        }
+        self.keep_down(node, was_running, lasts);
+    }
+
+    /// Stops a node cleanly.
     fn restart(&mut self, node: u32, lasts: Span) {
-        let has_stopped = self.stop(node).is_some();
-        self.keep_down(node, has_stopped, lasts);
+        let was_running = self.processes[node as usize].node.take().is_some();
+        if was_running {
+            let loss = self.processes[node as usize].disk.stop();
+            self.report_loss(node, &loss);
+            self.count(Counter::Restarts);
+            self.finish_stop(node);
+        }
+        self.keep_down(node, was_running, lasts);
     }
 
     /// Schedules the start of a node that a fault has just stopped, or had stopped before. In the second case, the node
@@ -313,7 +318,7 @@ impl Simulator<'_> {
     pub(super) fn copy_disks(&mut self) {
         let now = self.now;
         for process in self.processes.iter_mut().filter(|process| process.node.is_some()) {
-            process.copy_disk(now);
+            process.copies.push((now, process.disk.snapshot()));
         }
         if self.is_fault_phase() {
             self.queue.push(now + COPY_INTERVAL_NS, Event::CopyDisks);
@@ -351,34 +356,19 @@ impl Simulator<'_> {
         }
     }
 
-    /// Cuts the power of a node. It returns the number of the start that ended, if the node was running.
-    pub(super) fn lose_power(&mut self, node: u32) -> Option<u32> {
+    /// Cuts the power of a node. It returns whether the node was running.
+    pub(super) fn lose_power(&mut self, node: u32) -> bool {
         let process = &mut self.processes[node as usize];
         let was_running = process.node.take().is_some();
-        if !was_running && !process.disk.is_in_page_cache {
-            return None;
+        if was_running || process.disk.is_in_page_cache {
+            let mut draws = self.disk_draws(node, DiskWork::Crash, Subject::NONE);
+            let loss = self.processes[node as usize].disk.crash(&mut draws);
+            self.count_loss(node, &loss, Counter::Crashes);
         }
-        let mut draws = self.disk_draws(node, DiskWork::Crash, Subject::NONE);
-        let loss = self.processes[node as usize].disk.crash(&mut draws);
         if was_running {
-            return Some(self.finish_abrupt_stop(node, &loss, Counter::Crashes));
+            self.finish_stop(node);
         }
-        self.count_loss(node, &loss, Counter::Crashes);
-        None
-    }
-
-    /// Kills the process of a running node. It returns the number of the start that ended.
-    fn kill(&mut self, node: u32) -> Option<u32> {
-        let process = &mut self.processes[node as usize];
-        process.node.take()?;
-        let loss = process.disk.kill();
-        Some(self.finish_abrupt_stop(node, &loss, Counter::Kills))
-    }
-
-    /// Finishes a stop that gave the node no time to sync its updates. It returns the number of the start that ended.
-    fn finish_abrupt_stop(&mut self, node: u32, loss: &Loss, stops: Counter) -> u32 {
-        self.count_loss(node, loss, stops);
-        self.finish_stop(node)
+        was_running
     }
 
     fn count_loss(&mut self, node: u32, loss: &Loss, stops: Counter) {
@@ -389,31 +379,14 @@ impl Simulator<'_> {
         self.count(stops);
     }
 
-    /// Stops a running node cleanly. It returns the number of the start that ended.
-    fn stop(&mut self, node: u32) -> Option<u32> {
-        let process = &mut self.processes[node as usize];
-        process.node.take()?;
-        let loss = process.disk.stop();
-        self.report_loss(node, &loss);
-        self.count(Counter::Restarts);
-        Some(self.finish_stop(node))
-    }
-
-    /// Reports that `node` has stopped, and breaks its connections. It returns the number of the start that ended.
-    fn finish_stop(&mut self, node: u32) -> u32 {
-        let start = self.processes[node as usize].starts;
+    /// Reports that `node` has stopped, and breaks its connections.
+    fn finish_stop(&mut self, node: u32) {
         self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
         self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
-        let broken: Vec<_> = self
-            .calls
-            .iter()
-            .filter(|(_, call)| call.node == node && call.has_reached_node)
-            .map(|(id, _)| *id)
-            .collect();
-        for call in broken {
+        let broken = self.calls.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
+        for call in broken.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.break_connection(call);
         }
-        start
     }
 
     pub(super) fn end_fault(&mut self, end: FaultEnd) {

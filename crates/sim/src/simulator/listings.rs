@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Listing, Part, Query, Span};
 use cartwheel_core::id::CallId;
-use cartwheel_core::membership::Bucket;
 use cartwheel_core::{Input, Key};
 
 use super::{Event, Simulator};
@@ -61,14 +60,11 @@ impl Simulator<'_> {
 
     /// Returns the query of a listing: the keys of each bucket in turn, then the buckets, and so on again.
     fn query(&self, number: u64) -> Query {
-        let workload = &self.scenario.workload;
         let number = number % self.queries();
-        if number == u64::from(workload.buckets) {
+        if number == u64::from(self.scenario.workload.buckets) {
             return Query::Buckets { bucket_type: Bytes::from_static(Key::DEFAULT_TYPE) };
         }
-        let name = workload.kind.bucket(number as u32).into_bytes();
-        let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name };
-        Query::Keys { bucket, span: Span::default() }
+        Query::Keys { bucket: self.bucket(number as u32), span: Span::default() }
     }
 
     fn queries(&self) -> u64 {
@@ -126,11 +122,8 @@ impl Simulator<'_> {
 
 /// Returns an index entry with the id of the write, so that the runs also use the indexes.
 pub(super) fn indexer(value: &Bytes) -> Vec<(Bytes, Bytes)> {
-    value
-        .first_chunk::<8>()
-        .map(|id| (Bytes::from_static(b"write"), Bytes::copy_from_slice(id)))
-        .into_iter()
-        .collect()
+    let Some(id) = value.first_chunk::<8>() else { return Vec::new() };
+    vec![(Bytes::from_static(b"write"), Bytes::copy_from_slice(id))]
 }
 
 #[cfg(test)]

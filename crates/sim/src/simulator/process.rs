@@ -41,7 +41,7 @@ pub(crate) struct Process {
     pub crash_loop_until_ns: u64,
     pub disk_errors: DiskErrors,
     /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
-    copies: Vec<(u64, Disk)>,
+    pub copies: Vec<(u64, Disk)>,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub(super) device: Device,
     /// The time at which the disk has applied all updates that were submitted so far.
@@ -173,11 +173,6 @@ impl Process {
 
     pub fn new_disk(&mut self) -> Disk {
         Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions())
-    }
-
-    /// Copies the disk, for faults that restore an old copy later.
-    pub fn copy_disk(&mut self, at_ns: u64) {
-        self.copies.push((at_ns, self.disk.snapshot()));
     }
 
     /// Returns the newest copy of the disk that was made at `at_ns` or earlier, or else the oldest copy.

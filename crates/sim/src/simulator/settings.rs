@@ -27,37 +27,27 @@ pub(super) enum SettingState {
 impl Simulator<'_> {
     /// Gives an operator the task to make the change that `fault` describes.
     pub(super) fn request_setting(&mut self, fault: &Fault) {
-        let (node, op) = match fault {
-            Fault::SetBucketProps { node, .. } | Fault::SetProps { node, .. } => (node, self.props_op(fault)),
-            Fault::SetType { node, name, step, node_confirms, .. } => {
-                (node, Some(type_op(name, *step, *node_confirms)))
+        let (node, op) = match *fault {
+            Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }
+            | Fault::SetProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. } => {
+                let n_val = if let Fault::SetBucketProps { n_val, .. } = *fault { n_val } else { None };
+                let props = Props { n_val, node_confirms, allow_mult, last_write_wins, ..Props::default() };
+                (node, AdminOp::SetProps { bucket: self.bucket(bucket), props })
+            }
+            Fault::SetType { node, ref name, step, node_confirms, .. } => {
+                (node, type_op(name, step, node_confirms))
             }
             _ => return,
         };
-        let Some(op) = op else { return };
         let task = self.operator.settings.len();
         self.operator.settings.push(SettingTask { node: node - 1, op, state: SettingState::Open });
         self.attempt_setting_task(task);
     }
 
-    fn props_op(&self, fault: &Fault) -> Option<AdminOp> {
-        let n_val = if let Fault::SetBucketProps { n_val, .. } = fault { *n_val } else { None };
-        let (Fault::SetBucketProps { bucket, node_confirms, allow_mult, last_write_wins, .. }
-        | Fault::SetProps { bucket, node_confirms, allow_mult, last_write_wins, .. }) = fault
-        else {
-            return None;
-        };
-        let bucket_type = Key::DEFAULT_TYPE.to_vec();
-        let name = self.scenario.workload.kind.bucket(*bucket).into_bytes();
-        let bucket = Bucket { bucket_type, name };
-        let props = Props {
-            n_val,
-            node_confirms: *node_confirms,
-            allow_mult: *allow_mult,
-            last_write_wins: *last_write_wins,
-            ..Props::default()
-        };
-        Some(AdminOp::SetProps { bucket, props })
+    /// Returns the bucket of the workload that has this number.
+    pub(super) fn bucket(&self, number: u32) -> Bucket {
+        let name = self.scenario.workload.kind.bucket(number).into_bytes();
+        Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name }
     }
 
     /// Sends the request of a task to its node. The task ends if its node has left, or will never become a member.
