@@ -642,7 +642,7 @@ impl<'a> Simulator<'a> {
             let status = process.node.as_ref()?.status();
             Some(status.cluster().ring.clone())
         });
-        rings.max_by_key(Ring::version).unwrap_or_else(|| self.processes[0].config().ring.clone())
+        rings.max_by_key(Ring::version).unwrap_or_else(|| self.processes[0].config.ring.clone())
     }
 
     fn report(mut self) -> Report {

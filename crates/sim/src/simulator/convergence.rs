@@ -99,7 +99,7 @@ impl Simulator<'_> {
                 ("exchanges to fetch what it lacks", status.fetches()),
                 ("partitions to hand over", status.handoff_open()),
                 ("records to mend", status.mending()),
-                ("tombstones", if reaps { process.disk.tombstones() } else { 0 }),
+                ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
                 ("news of the cluster", usize::from(!status.membership_idle())),
             ]
         });

@@ -61,8 +61,8 @@ impl Simulator<'_> {
             return;
         }
         let seed = self.streams.seed(Component::Boot { node: u32::MAX - node, at_ns: self.now });
-        let (config, boot) = (process.config().clone(), disk.next_boot(seed));
-        let (now, commits) = (process.clock.read(self.now), disk.durable_commits());
+        let (config, boot) = (process.config.clone(), disk.next_boot(seed));
+        let (now, commits) = (process.clock.read(self.now), disk.log.known_synced());
         let mut outbox = Outbox::new();
         let core = Node::new(config, boot, now, &mut outbox);
         self.copy_processes.started += 1;

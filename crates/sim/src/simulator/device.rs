@@ -5,15 +5,16 @@
 
 use std::collections::VecDeque;
 
+use cartwheel_core::Key;
 use cartwheel_core::replica::Update;
-use cartwheel_core::storage::{Page, StorageOp, StorageRequest};
+use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::version::Siblings;
 
 use super::listings::indexer;
 use super::{Event, Simulator};
-use crate::scenario::{DeviceSpec, DiskSpec};
+use crate::scenario::{DiskSpec, Latency};
 use crate::simulator::disk::Disk;
 use crate::simulator::event_seeds::{DiskWork, Subject};
-use crate::simulator::streams::Draws;
 
 #[derive(Debug, Default)]
 pub(super) struct Device {
@@ -66,11 +67,12 @@ impl Simulator<'_> {
             let Some(job) = process.device.queue.pop_front() else { return };
             let (took, event) = match job {
                 Job::Request(request) => {
-                    let request = *request;
+                    let (accesses, records, bytes) = work(&process.disk, &request.op);
                     let mut draws = self.storage_draws(node, &request.op);
-                    let disk = &self.processes[node as usize].disk;
-                    let took = service_ns(disk_spec, spec, disk, &request.op, &mut draws);
-                    (took, Event::Storage { node, start, request })
+                    let latency = latency_of(disk_spec, &request.op);
+                    let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
+                    let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
+                    (took, Event::Storage { node, start, request: *request })
                 }
                 Job::Sync => {
                     process.device.is_sync_queued = false;
@@ -87,54 +89,43 @@ impl Simulator<'_> {
     }
 }
 
-/// Returns the time that the device needs for `op`, in nanoseconds.
-fn service_ns(
-    disk_spec: &DiskSpec,
-    spec: &DeviceSpec,
-    disk: &Disk,
-    op: &StorageOp,
-    draws: &mut Draws,
-) -> u64 {
-    let transfer = |bytes: u64| bytes * spec.kib.ns() / 1_024;
+/// Returns the time that each access to the disk takes for `op`.
+pub(super) fn latency_of<'a>(spec: &'a DiskSpec, op: &StorageOp) -> &'a Latency {
     match op {
-        StorageOp::Read { key } => disk_spec.read.sample(draws) + transfer(disk.read(key).value_bytes()),
-        StorageOp::Apply { update, .. } => disk_spec.write.sample(draws) + transfer(value_bytes_of(update)),
-        StorageOp::ScanHints { home, after, limit } => {
-            let found = disk.scan_hints(*home, after.as_ref(), *limit);
-            let bytes = found.iter().map(|(_, siblings)| siblings.value_bytes()).sum();
-            disk_spec.read.sample(draws) + found.len() as u64 * spec.scanned.ns() + transfer(bytes)
-        }
-        StorageOp::ScanPartition { partition, after, limit } => {
-            page_ns(disk_spec, spec, &disk.scan_partition(*partition, after.as_ref(), *limit), draws)
-        }
-        StorageOp::ScanTombstones { after, limit } => {
-            page_ns(disk_spec, spec, &disk.scan_tombstones(after.as_ref(), *limit), draws)
-        }
-        StorageOp::Scan { scan } => {
-            let found = disk.scan(scan, indexer);
-            disk_spec.read.sample(draws) + found.entries.len() as u64 * spec.scanned.ns()
-        }
-        StorageOp::Names { keys } => keys.iter().map(|_| disk_spec.read.sample(draws)).sum(),
-        StorageOp::Occupied => disk.occupied().iter().map(|_| disk_spec.read.sample(draws)).sum(),
-        StorageOp::SaveCluster { .. } => disk_spec.sync.sample(draws),
-        // Hash trees are in memory, so reading them does not use the disk.
-        StorageOp::TreeHashes { .. } => spec.scanned.ns(),
-        StorageOp::LeafKeys { partition, leaves } => {
-            let seeks: u64 = leaves.iter().map(|_| disk_spec.read.sample(draws)).sum();
-            seeks + disk.leaf_keys(*partition, leaves).len() as u64 * spec.scanned.ns()
-        }
+        StorageOp::SaveCluster { .. } => &spec.sync,
+        StorageOp::Apply { .. } => &spec.write,
+        _ => &spec.read,
     }
 }
 
-fn page_ns(disk_spec: &DiskSpec, spec: &DeviceSpec, page: &Page, draws: &mut Draws) -> u64 {
-    let bytes: u64 = page.records.iter().map(|(_, siblings)| siblings.value_bytes()).sum();
-    let scanned = page.records.len() as u64 * spec.scanned.ns();
-    disk_spec.read.sample(draws) + scanned + bytes * spec.kib.ns() / 1_024
-}
-
-fn value_bytes_of(update: &Update) -> u64 {
-    match update {
-        Update::Merge { siblings, .. } => siblings.value_bytes(),
-        _ => update.write().map_or(0, |write| write.value.value_bytes()),
+/// Returns the work of the device for `op`: the numbers of accesses, of scanned records, and of bytes of values.
+fn work(disk: &Disk, op: &StorageOp) -> (usize, usize, u64) {
+    let scan_of = |found: &[(Key, Siblings)]| {
+        (1, found.len(), found.iter().map(|(_, state)| state.value_bytes()).sum())
+    };
+    match op {
+        StorageOp::Read { key } => (1, 0, disk.read(key).value_bytes()),
+        StorageOp::Apply { update: Update::Merge { siblings, .. }, .. } => (1, 0, siblings.value_bytes()),
+        StorageOp::Apply { update, .. } => {
+            (1, 0, update.write().map_or(0, |write| write.value.value_bytes()))
+        }
+        StorageOp::ScanHints { home, after, limit } => {
+            scan_of(&disk.scan_hints(*home, after.as_ref(), *limit))
+        }
+        StorageOp::ScanPartition { partition, after, limit } => {
+            scan_of(&disk.scan_partition(*partition, after.as_ref(), *limit).records)
+        }
+        StorageOp::ScanTombstones { after, limit } => {
+            scan_of(&disk.scan_tombstones(after.as_ref(), *limit).records)
+        }
+        StorageOp::Scan { scan } => (1, disk.scan(scan, indexer).entries.len(), 0),
+        StorageOp::Names { keys } => (keys.len(), 0, 0),
+        StorageOp::Occupied => (disk.occupied().len(), 0, 0),
+        StorageOp::SaveCluster { .. } => (1, 0, 0),
+        // Hash trees are in memory, so reading them does not use the disk.
+        StorageOp::TreeHashes { .. } => (0, 1, 0),
+        StorageOp::LeafKeys { partition, leaves } => {
+            (leaves.len(), disk.leaf_keys(*partition, leaves).len(), 0)
+        }
     }
 }

@@ -20,7 +20,6 @@ use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
 use cartwheel_core::{Boot, Key};
-use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
 use self::log::{Log, LoggedUpdate};
@@ -42,19 +41,19 @@ pub struct Disk {
     has_right_trees: Cell<bool>,
     partitions: u32,
     /// The keys that have only tombstones and no hints.
-    tombstones: BTreeSet<Key>,
-    hint_index: BTreeMap<NodeId, BTreeSet<Key>>,
+    pub tombstones: BTreeSet<Key>,
+    pub hint_index: BTreeMap<NodeId, BTreeSet<Key>>,
     /// The first boot since which every stop has been clean.
     pub continuous_since: u64,
     /// The last stop was clean: all updates were synced. The next start resets this.
     pub stopped_cleanly: bool,
     /// The keys whose records are damaged. They fail their checksums, and their contents are unknown.
     damaged: BTreeSet<Key>,
-    log: Log,
+    pub log: Log,
     /// The process was killed, and has not started again. A power cut can still lose what it had not synced.
     pub is_in_page_cache: bool,
     /// The disk has lost durable data. The next start notices this, and has to give the store a new id.
-    has_lost_data: bool,
+    pub has_lost_data: bool,
     /// No fault has ever been able to make the disk lose synced data.
     pub is_sound: bool,
     /// The last saved state of the cluster. It is a small file of its own, which is written and synced in one step.
@@ -105,10 +104,6 @@ impl Disk {
             is_sound: true,
             cluster: None,
         }
-    }
-
-    pub fn has_lost_data(&self) -> bool {
-        self.has_lost_data
     }
 
     /// Gives the store a new id after a loss of data. The node then fetches what it lacks, even the cluster's state.
@@ -205,14 +200,6 @@ impl Disk {
         }
     }
 
-    pub fn hint_index(&self) -> &BTreeMap<NodeId, BTreeSet<Key>> {
-        &self.hint_index
-    }
-
-    pub fn tombstones(&self) -> usize {
-        self.tombstones.len()
-    }
-
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.records.keys()
     }
@@ -300,30 +287,6 @@ impl Disk {
         Ok(change)
     }
 
-    /// Begins a sync of all updates so far. It returns false if one runs, nothing is unsynced, or the disk is full.
-    pub fn begin_sync(&mut self) -> Result<bool, FileError> {
-        self.log.write()
-    }
-
-    /// Returns the number of updates in the journal and in tables.
-    pub fn commits(&self) -> u64 {
-        self.log.written()
-    }
-
-    /// Returns the number of updates that the node knows to be durable.
-    pub fn durable_commits(&self) -> u64 {
-        self.log.known_synced()
-    }
-
-    /// Ends the running sync, and returns the last durable ticket. If `fails` is set, the first attempt fails.
-    pub fn end_sync(&mut self, fails: bool) -> Result<Option<Ticket>, FileError> {
-        self.log.sync(fails)
-    }
-
-    pub fn set_full(&mut self, is_full: bool) {
-        self.log.set_full(is_full);
-    }
-
     /// Sets whether syncs report success without doing anything.
     pub fn set_lying(&mut self, is_lying: bool) {
         self.is_sound &= !is_lying;
@@ -351,7 +314,7 @@ impl Disk {
             log.write()?;
             log.sync(false)
         };
-        let is_synced = sync(&mut self.log).is_ok() && self.commits() == self.durable_commits();
+        let is_synced = sync(&mut self.log).is_ok() && self.log.written() == self.log.known_synced();
         let loss = self.restart();
         self.stopped_cleanly = is_synced && loss.updates == 0;
         loss
@@ -383,12 +346,7 @@ impl Disk {
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
         let first_missing = recent.iter().position(|update| !is_in_journal(update)).unwrap_or(recent.len());
         // Undo all updates since the first missing one. Then apply those that are in the journal again.
-        for update in recent.range(first_missing..).rev() {
-            self.replace_record(&update.key, update.before.as_ref());
-            if update.was_damaged {
-                self.damaged.insert(update.key.clone());
-            }
-        }
+        recent.range(first_missing..).rev().for_each(|update| self.undo(update));
         for (index, update) in recent.into_iter().enumerate() {
             if is_in_journal(&update) {
                 if index > first_missing {
@@ -420,13 +378,15 @@ impl Disk {
             cluster: self.cluster.clone(),
             ..*self
         };
-        for update in self.log.unsynced().rev() {
-            copy.replace_record(&update.key, update.before.as_ref());
-            if update.was_damaged {
-                copy.damaged.insert(update.key.clone());
-            }
-        }
+        self.log.unsynced().rev().for_each(|update| copy.undo(update));
         copy
+    }
+
+    fn undo(&mut self, update: &LoggedUpdate) {
+        self.replace_record(&update.key, update.before.as_ref());
+        if update.was_damaged {
+            self.damaged.insert(update.key.clone());
+        }
     }
 
     /// Deletes the record of `key` without informing the node. It returns whether there was one.

@@ -183,7 +183,7 @@ impl Simulator<'_> {
     fn fill_disk(&mut self, node: u32, lasts: Span) {
         let process = &mut self.processes[node as usize];
         process.disk_errors.writes = (self.now + lasts.ns(), 1);
-        process.disk.set_full(true);
+        process.disk.log.set_full(true);
         self.count(Counter::FullDisks);
         self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
     }
@@ -327,7 +327,7 @@ impl Simulator<'_> {
 
     fn free_disk_space(&mut self, node: u32) {
         let process = &mut self.processes[node as usize];
-        process.disk.set_full(false);
+        process.disk.log.set_full(false);
         if process.node.is_some() {
             self.begin_sync(node);
         }
@@ -344,7 +344,7 @@ impl Simulator<'_> {
     /// Reports to the oracles and the counters what a disk has lost when its node stopped.
     fn report_loss(&mut self, node: u32, loss: &Loss) {
         let disk = &self.processes[node as usize].disk;
-        if disk.is_sound && (disk.has_lost_data() || !loss.synced.is_empty()) {
+        if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
             self.inform(|oracle, snapshot| oracle.on_unexplained_loss(snapshot, node, loss));
         }
         for key in &loss.synced {

@@ -7,9 +7,9 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, RepairMechanisms};
+use cartwheel_core::{Config, Input, Key, Node, Outbox, RepairMechanisms};
 
-use super::device::Device;
+use super::device::{Device, latency_of};
 use super::listings::indexer;
 use super::{Event, NodeEvent, Simulator};
 use crate::scenario::{Counter, Scenario, Span};
@@ -24,7 +24,7 @@ const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
 
 #[derive(Debug)]
 pub(crate) struct Process {
-    config: Config,
+    pub config: Config,
     /// The number of starts of the process. Events that were scheduled for an earlier start are ignored.
     pub starts: u32,
     /// The protocol core, or `None` while the node is down.
@@ -180,27 +180,6 @@ impl Process {
         let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
         taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
     }
-
-    pub fn config(&self) -> &Config {
-        &self.config
-    }
-
-    /// Gives the store a new id if the disk has lost data and noticed it. The function returns whether it did.
-    fn renew_store(&mut self) -> bool {
-        let has_lost_data = self.disk.has_lost_data();
-        if has_lost_data {
-            self.disk.renew_store(StoreId(self.store_ids.bits()));
-        }
-        has_lost_data
-    }
-
-    fn boot(&mut self, seed: [u8; 32]) -> Boot {
-        self.starts += 1;
-        self.device = Device::default();
-        self.disk_free_at = 0;
-        (self.timer_at, self.timer_for) = (None, None);
-        self.disk.next_boot(seed)
-    }
 }
 
 fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
@@ -243,14 +222,18 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
 
 impl Simulator<'_> {
     pub(super) fn start(&mut self, node: u32) {
-        if self.processes[node as usize].renew_store() {
+        let process = &mut self.processes[node as usize];
+        if process.disk.has_lost_data {
+            process.disk.renew_store(StoreId(process.store_ids.bits()));
             self.count(Counter::StoresRenewed);
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
-        let streams = self.streams;
         let process = &mut self.processes[node as usize];
-        let seed = streams.seed(Component::Boot { node, at_ns: self.now });
-        let boot = process.boot(seed);
+        let boot = process.disk.next_boot(self.streams.seed(Component::Boot { node, at_ns: self.now }));
+        process.starts += 1;
+        process.device = Device::default();
+        process.disk_free_at = 0;
+        (process.timer_at, process.timer_for) = (None, None);
         process.started_ns = self.now;
         process.paused_until_ns = 0;
         process.down_until_ns = 0;
@@ -268,16 +251,16 @@ impl Simulator<'_> {
         }
         process.node = Some(core);
         self.execute_outputs(node, &mut outbox);
-        let commits = self.processes[node as usize].disk.commits();
+        let commits = self.processes[node as usize].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
-        if self.processes[node as usize].disk.durable_commits() < commits {
+        if self.processes[node as usize].disk.log.known_synced() < commits {
             self.report_durable_commits(node);
         }
         self.schedule_timer(node);
     }
 
     fn report_durable_commits(&mut self, node: u32) {
-        let commits = self.processes[node as usize].disk.durable_commits();
+        let commits = self.processes[node as usize].disk.log.known_synced();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
     }
 
@@ -303,8 +286,7 @@ impl Simulator<'_> {
         }
         (process.timer_at, process.timer_for) = (None, None);
         let now = process.clock.read(self.now).monotonic;
-        let due = process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now);
-        if due {
+        if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
             self.handle(node, Input::Timeout);
         } else {
             self.schedule_timer(node);
@@ -323,20 +305,17 @@ impl Simulator<'_> {
     /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
     #[inline(always)]
     pub(super) fn submit(&mut self, node: u32, request: StorageRequest) {
-        let spec = &self.scenario.disk;
-        if spec.device.is_some() {
+        if self.scenario.disk.device.is_some() {
             return self.enqueue(node, request);
         }
-        let mut draws = self.storage_draws(node, &request.op);
+        let took =
+            latency_of(&self.scenario.disk, &request.op).sample(&mut self.storage_draws(node, &request.op));
         let process = &mut self.processes[node as usize];
-        let at = match &request.op {
-            StorageOp::SaveCluster { .. } => self.now + spec.sync.sample(&mut draws),
-            StorageOp::Apply { .. } => {
-                let took = spec.write.sample(&mut draws);
-                process.disk_free_at = process.disk_free_at.max(self.now) + took;
-                process.disk_free_at
-            }
-            _ => self.now + spec.read.sample(&mut draws),
+        let at = if let StorageOp::Apply { .. } = request.op {
+            process.disk_free_at = process.disk_free_at.max(self.now) + took;
+            process.disk_free_at
+        } else {
+            self.now + took
         };
         self.queue.push(at, Event::Storage { node, start: process.starts, request });
     }
@@ -434,7 +413,7 @@ impl Simulator<'_> {
 
     /// Writes the next batch to the journal. It returns whether a sync of the batch has to be scheduled.
     pub(super) fn write_batch(&mut self, node: u32) -> bool {
-        let written = self.processes[node as usize].disk.begin_sync();
+        let written = self.processes[node as usize].disk.log.write();
         written.unwrap_or_else(|_| {
             self.crash(node, DISK_FAILURE_DOWNTIME);
             false
@@ -451,7 +430,7 @@ impl Simulator<'_> {
         if fails {
             self.count(Counter::SyncErrors);
         }
-        let Ok(through) = self.processes[node as usize].disk.end_sync(fails) else {
+        let Ok(through) = self.processes[node as usize].disk.log.sync(fails) else {
             return self.crash(node, DISK_FAILURE_DOWNTIME);
         };
         self.finish_job(node);

@@ -160,10 +160,7 @@ impl Log {
         let numbers =
             self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
         let journal = self.journal.get_mut().expect("`begin` has created the journal");
-        let written = journal.write(|payload| {
-            numbers.for_each(|number| payload.extend(number.to_le_bytes()));
-        });
-        match written {
+        match journal.write(|payload| numbers.for_each(|number| payload.extend(number.to_le_bytes()))) {
             Ok(_) => (self.written, self.written_ticket) = (self.applied, self.applied_ticket),
             Err(FileError::NoRoom) => return Ok(false),
             Err(error) => return Err(error),

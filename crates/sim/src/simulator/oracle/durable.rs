@@ -117,8 +117,8 @@ mod tests {
               would have lost it"
             ]
         );
-        assert!(disk.begin_sync().unwrap());
-        disk.end_sync(false).unwrap();
+        assert!(disk.log.write().unwrap());
+        disk.log.sync(false).unwrap();
         assert!(holds(&disk));
     }
 }

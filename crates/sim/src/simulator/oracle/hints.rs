@@ -94,7 +94,7 @@ impl HintOracle {
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let mut found = Vec::new();
         for (holder, process) in snapshot.processes.iter().enumerate() {
-            for (&home, keys) in process.disk.hint_index() {
+            for (&home, keys) in &process.disk.hint_index {
                 let deliverable_since = deliverable_since(snapshot, holder, home.0 as usize - 1);
                 let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
                 let holder = NodeId(holder as u64 + 1);
