@@ -63,27 +63,20 @@ use crate::views::trace::TraceDigest;
 
 /// Runs `scenario` with `seed`. The same scenario and seed give the same report on every machine.
 pub fn run(scenario: &Scenario, seed: u64) -> Report {
-    let mut simulator = Simulator::new(scenario, seed);
-    simulator.run();
-    simulator.report()
+    Simulator::new(scenario, seed).run().report()
 }
 
 /// Runs `scenario` like [`run`], and regularly stores its simulated time in `now_ns`, in nanoseconds.
 pub fn run_watched(scenario: &Scenario, seed: u64, now_ns: &AtomicU64) -> Report {
-    let mut simulator = Simulator::new(scenario, seed);
-    simulator.progress = Some(now_ns);
-    simulator.run();
-    simulator.report()
+    Simulator { progress: Some(now_ns), ..Simulator::new(scenario, seed) }.run().report()
 }
 
 /// Runs `scenario` like [`run`], and also returns an explicit scenario, which lists every visit and fault with its
 /// time. When that runs, only the network, the disks and the nodes still use random numbers. The puts that load the keys of a
 /// YCSB workload are ordinary visits there, so they count in the figures of the clients.
 pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
-    let mut simulator = Simulator::new(scenario, seed);
-    simulator.run();
-    let mut fault: Vec<Fault> =
-        scenario.fault.iter().cloned().chain(simulator.nemesis_faults.drain(..)).collect();
+    let simulator = Simulator::new(scenario, seed).run();
+    let mut fault = [&scenario.fault[..], &simulator.nemesis_faults].concat();
     fault.sort_by_key(Fault::at);
     let visit = simulator.clients.visits();
     let explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
@@ -234,7 +227,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    fn run(&mut self) {
+    fn run(mut self) -> Self {
         for node in 0..self.scenario.cluster.nodes {
             self.start(node);
         }
@@ -273,6 +266,7 @@ impl<'a> Simulator<'a> {
             let event = self.queue.pop().expect("an event is due");
             self.execute(event);
         }
+        self
     }
 
     /// If `event` is for a node that is paused now, the function returns the end of the pause.
@@ -518,7 +512,7 @@ impl<'a> Simulator<'a> {
     fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         let Some(Call { seed, .. }) = self.calls.get(&call).copied() else { return };
         let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
-        let at = self.now + self.network.latency().sample(&mut seed.draws());
+        let at = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         self.queue.push(at, Event::Response { call, result });
     }
 
@@ -526,7 +520,7 @@ impl<'a> Simulator<'a> {
         let call = self.next_call();
         let node = ask.node as u32;
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
-        let arrives_ns = self.now + self.network.latency().sample(&mut seed.draws());
+        let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         let expires_ns = self.call_expires_ns(arrives_ns);
         self.calls.insert(call, Call { client, node, has_reached_node: false, expires_ns, seed });
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout: None };
@@ -585,16 +579,11 @@ impl<'a> Simulator<'a> {
     /// Returns the final state of each key on each of its homes, for the checker.
     fn copies(&self) -> Copies {
         let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.latest_ring());
-        let copy = |node: String, siblings: &Siblings| Copy {
-            node,
-            versions: truth.of_siblings(siblings).collect(),
-        };
+        let copy = |node, state: &Siblings| Copy { node, versions: truth.of_siblings(state).collect() };
         // If the scenario does not let the homes of a key converge, the checker gets their merged state instead.
         let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
         let copies = |key: &Key| {
-            let homes = ring.preference_list(key.token(), cluster.n);
-            let states =
-                homes.homes().iter().map(|home| (home, self.processes[home.0 as usize - 1].disk.read(key)));
+            let states = self.home_states(&ring, key);
             if cluster.converges() {
                 return states.map(|(home, state)| copy(home.to_string(), state)).collect();
             }
@@ -602,6 +591,12 @@ impl<'a> Simulator<'a> {
             vec![copy("all homes".into(), &merged)]
         };
         self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
+    }
+
+    /// Returns the homes of `key` in `ring`, each with its state of the key.
+    fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
+        let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
+        homes.iter().map(move |home| (*home, self.processes[home.0 as usize - 1].disk.read(key)))
     }
 
     fn hints_left(&self) -> u64 {
@@ -631,18 +626,15 @@ impl<'a> Simulator<'a> {
 
     /// Returns the nodes that accept client requests.
     fn serving_nodes(&self) -> Vec<u32> {
-        let numbered = (0..).zip(&self.processes);
-        let serves = |process: &Process| process.node.as_ref().is_some_and(|node| node.status().serves());
-        numbered.filter(|(_, process)| serves(process)).map(|(node, _)| node).collect()
+        let serves =
+            |node: &u32| self.processes[*node as usize].status().is_some_and(|status| status.serves());
+        (0..self.processes.len() as u32).filter(serves).collect()
     }
 
     /// Returns the latest ring state that any running node has.
     fn latest_ring(&self) -> Ring {
-        let rings = self.processes.iter().filter_map(|process| {
-            let status = process.node.as_ref()?.status();
-            Some(status.cluster().ring.clone())
-        });
-        rings.max_by_key(Ring::version).unwrap_or_else(|| self.processes[0].config.ring.clone())
+        let rings = self.processes.iter().filter_map(Process::status).map(|status| &status.cluster().ring);
+        rings.max_by_key(|ring| ring.version()).unwrap_or(&self.processes[0].config.ring).clone()
     }
 
     fn report(mut self) -> Report {

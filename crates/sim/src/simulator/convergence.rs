@@ -5,7 +5,6 @@ use std::iter;
 use std::time::Duration;
 
 use cartwheel_check::WriteId;
-use cartwheel_core::Node;
 use cartwheel_core::membership::ClusterDigest;
 use cartwheel_core::version::Siblings;
 
@@ -64,9 +63,7 @@ impl Simulator<'_> {
     fn homes_have_same(&self, is_same: impl Fn(&Siblings, &Siblings) -> bool) -> bool {
         let ring = self.latest_ring();
         self.clients.keys().iter().all(|key| {
-            let homes = ring.preference_list(key.token(), self.scenario.cluster.n);
-            let mut states =
-                homes.homes().iter().map(|home| self.processes[home.0 as usize - 1].disk.read(key));
+            let mut states = self.home_states(&ring, key).map(|(_, state)| state);
             states.next().is_none_or(|first| states.all(|state| is_same(first, state)))
         })
     }
@@ -85,8 +82,7 @@ impl Simulator<'_> {
     }
 
     fn work_of(&self, process: &Process, node: u32) -> impl Iterator<Item = String> + use<> {
-        let counts = process.node.as_ref().map(|core| {
-            let status = core.status();
+        let counts = process.status().map(|status| {
             let cluster = &self.scenario.cluster;
             // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
             let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
@@ -109,9 +105,8 @@ impl Simulator<'_> {
     }
 
     fn cluster_states_agree(&self) -> bool {
-        let running = self.processes.iter().filter_map(|process| process.node.as_ref());
         // Nodes that have left the cluster get no updates of its state any more.
-        let members = running.map(Node::status).filter(|status| {
+        let members = self.processes.iter().filter_map(Process::status).filter(|status| {
             let own = status.cluster().status(status.node());
             own.is_some_and(|own| !own.is_gone())
         });

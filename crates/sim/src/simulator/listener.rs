@@ -26,8 +26,5 @@ pub enum NodeEvent<'a> {
 
 /// Runs `scenario` like [`run`](super::run), and passes every event of every node to `listener`.
 pub fn run_heard(scenario: &Scenario, seed: u64, listener: &mut dyn FnMut(NodeEvent<'_>)) -> Report {
-    let mut simulator = Simulator::new(scenario, seed);
-    simulator.listener = Some(listener);
-    simulator.run();
-    simulator.report()
+    Simulator { listener: Some(listener), ..Simulator::new(scenario, seed) }.run().report()
 }

@@ -9,7 +9,7 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 
 use self::message_role::Role;
 use self::pending_requests::PendingRequests;
-use crate::scenario::{Latency, NetworkSpec};
+use crate::scenario::NetworkSpec;
 use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 use crate::views::trace::size;
@@ -160,10 +160,6 @@ impl Network {
         let is_clear = !self.faults.contains_key(&(from, to));
         is_clear.then(|| self.changed_ns.get(&(from, to)).copied().unwrap_or(0))
     }
-
-    pub fn latency(&self) -> &Latency {
-        &self.spec.latency
-    }
 }
 
 impl LinkFault {
@@ -199,7 +195,7 @@ impl LinkFault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Probability, Span};
+    use crate::scenario::{Latency, Probability, Span};
     use cartwheel_core::id::OpId;
     use cartwheel_core::message::LivenessMessage;
 

@@ -50,7 +50,7 @@ impl Operator {
     /// Checks whether `node` waits to become a member, but no operator has a task left that could make it one.
     pub fn never_joins(&self, processes: &[Process], node: u32) -> bool {
         let id = NodeId(u64::from(node) + 1);
-        let status = processes[node as usize].node.as_ref().map(|core| core.status().cluster().status(id));
+        let status = processes[node as usize].status().map(|status| status.cluster().status(id));
         status == Some(Some(MemberStatus::Joining)) && self.tasks.iter().all(|task| task.step == Step::Done)
     }
 }
@@ -94,9 +94,8 @@ impl Simulator<'_> {
     }
 
     fn schedule_attempt(&mut self, task: usize, after_ns: u64) {
-        let attempt = &mut self.operator.tasks[task].attempt;
-        *attempt += 1;
-        let attempt = *attempt;
+        self.operator.tasks[task].attempt += 1;
+        let attempt = self.operator.tasks[task].attempt;
         self.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
@@ -124,15 +123,9 @@ impl Simulator<'_> {
     /// lost.
     fn check_change(&mut self, task: usize) {
         let entry = &self.operator.tasks[task];
-        let running = self.processes.iter().filter_map(|process| process.node.as_ref());
-        let is_known: Vec<bool> = running
-            .map(|node| node.status())
-            .filter(|status| status.serves())
-            .map(|status| entry.is_done_in(status.cluster()))
-            .collect();
-        let all = is_known.iter().all(|is_known| *is_known);
-        let none = !is_known.iter().any(|is_known| *is_known);
-        let step = entry.step;
+        let serving = self.processes.iter().filter_map(Process::status).filter(|status| status.serves());
+        let is_known: Vec<bool> = serving.map(|status| entry.is_done_in(status.cluster())).collect();
+        let (all, none, step) = (!is_known.contains(&false), !is_known.contains(&true), entry.step);
         self.operator.tasks[task].step = match (all, none) {
             _ if is_known.is_empty() => step,
             (true, _) => Step::Done,
@@ -147,8 +140,7 @@ impl Simulator<'_> {
         let Some(index) = self.operator.tasks.iter().position(|task| task.call == Some(reply.call)) else {
             return self.on_setting_reply(reply);
         };
-        let task = &mut self.operator.tasks[index];
-        task.on_reply(&reply.result);
+        self.operator.tasks[index].on_reply(&reply.result);
         // After an error, the next attempt is already scheduled.
         if reply.result.is_ok() {
             self.schedule_attempt(index, 0);

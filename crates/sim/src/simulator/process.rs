@@ -7,7 +7,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Config, Input, Key, Node, Outbox, RepairMechanisms};
+use cartwheel_core::{Config, Input, Key, Node, Outbox, RepairMechanisms, Status};
 
 use super::device::{Device, latency_of};
 use super::listings::indexer;
@@ -150,16 +150,20 @@ impl Process {
         is_up.then(|| self.started_ns.max(self.paused_until_ns))
     }
 
+    /// Returns the status of the node, or `None` while it is down.
+    pub fn status(&self) -> Option<Status<'_>> {
+        self.node.as_ref().map(Node::status)
+    }
+
     pub fn is_gone(&self) -> bool {
-        let status = |node: &Node| node.status().cluster().status(node.status().node());
-        let has_left = |node: &Node| status(node).is_some_and(MemberStatus::is_gone);
-        !self.exists || self.node.as_ref().is_some_and(has_left)
+        let own = self.status().and_then(|status| status.cluster().status(status.node()));
+        !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
     /// Checks whether the node runs and takes part in the cluster: it is not starting, and its disk is not an old copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
-        self.node.as_ref().is_some_and(|node| node.status().held_back(now).is_none())
+        self.status().is_some_and(|status| status.held_back(now).is_none())
     }
 
     /// Returns the time since which the process has run without a pause and without read or write errors.

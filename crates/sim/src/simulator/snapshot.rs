@@ -7,7 +7,7 @@ use cartwheel_core::storage::StorageOp;
 use cartwheel_core::version::Version;
 
 use super::recorder::Recorder;
-use super::{Event, Process, Simulator, clock};
+use super::{Event, Simulator, clock};
 use crate::scenario::{Scenario, Span};
 use crate::views::replay::{
     HomeHints, KeyCopies, KeyPlace, NodeState, PendingMessage, Question, RecordState, ReplayError, Situation,
@@ -22,9 +22,7 @@ use crate::views::words::seconds;
 
 /// Runs `scenario` like [`run`](super::run), and also returns a recording, which does not change the run.
 pub fn run_recorded(scenario: &Scenario, seed: u64) -> (Report, Recording) {
-    let mut simulator = Simulator::new(scenario, seed);
-    simulator.start_recording();
-    simulator.run();
+    let mut simulator = Simulator::new(scenario, seed).recorded().run();
     let recording = simulator.finish_recording();
     (simulator.report(), recording)
 }
@@ -36,21 +34,19 @@ pub fn replay(
     seed: u64,
     question: &Question,
 ) -> Result<(Situation, Recording), ReplayError> {
-    let mut simulator = Simulator::new(scenario, seed);
+    let simulator = Simulator::new(scenario, seed);
     let key = question.key.as_deref().map(|name| find_key(simulator.clients.keys(), name)).transpose()?;
     let node =
         question.node.as_deref().map(|name| find_node(simulator.processes.len() as u32, name)).transpose()?;
-    simulator.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
-    simulator.start_recording();
-    simulator.run();
+    let stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
+    let mut simulator = Simulator { stop_at_ns, ..simulator }.recorded().run();
     let is_over = simulator.is_over();
     let end_ns = simulator.end_ns();
     if let Some(given) = question.until.filter(|until| is_over && until.ns() > end_ns) {
         return Err(ReplayError::After { given, end_ns });
     }
     let recording = simulator.finish_recording();
-    let at_ns = if is_over { end_ns } else { simulator.stop_at_ns };
-    let mut situation = simulator.situation(&recording, at_ns, key.as_ref(), node);
+    let mut situation = simulator.situation(&recording, key.as_ref(), node);
     if is_over {
         let report = simulator.report();
         situation.verdict = Some(format!("{}: {}", report.verdict, report.summary()));
@@ -76,9 +72,9 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 }
 
 impl Simulator<'_> {
-    pub(super) fn start_recording(&mut self) {
+    fn recorded(self) -> Self {
         let (nodes, clients) = (self.processes.len() as u32, self.clients.clients() as u32);
-        self.recorder = Some(Box::new(Recorder::new(nodes, clients)));
+        Self { recorder: Some(Box::new(Recorder::new(nodes, clients))), ..self }
     }
 
     pub(super) fn finish_recording(&mut self) -> Recording {
@@ -110,23 +106,18 @@ impl Simulator<'_> {
         self.scenario.duration.ns() + self.scenario.settle.ns()
     }
 
-    fn situation(
-        &self,
-        recording: &Recording,
-        at_ns: u64,
-        key: Option<&Key>,
-        node: Option<u32>,
-    ) -> Situation {
+    fn situation(&self, recording: &Recording, key: Option<&Key>, node: Option<u32>) -> Situation {
         let ring = self.latest_ring();
         let key_place = key.map(|key| self.key_place(&ring, key));
         let selected =
             (0..self.processes.len() as u32).filter(|other| node.is_none_or(|node| node == *other));
-        let nodes = selected.map(|node| self.node_state(recording, node, key, key_place.as_ref())).collect();
+        let nodes =
+            selected.map(|node| self.node_state(recording, node, key.zip(key_place.as_ref()))).collect();
         Situation {
             scenario: self.scenario.name.clone(),
             seed: self.seed,
             flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
-            at_ns,
+            at_ns: recording.end_ns,
             is_over: self.is_over(),
             faults_strike: recording.peace_ns.is_none(),
             trace_digest: format!("{:032x}", self.digest.value()),
@@ -153,33 +144,20 @@ impl Simulator<'_> {
 
     fn key_copies(&self, ring: &Ring) -> Vec<KeyCopies> {
         let copies = |key: &Key| {
-            let state = |process: &Process| process.disk.read(key).clone();
-            let homes = ring.preference_list(key.token(), self.scenario.cluster.n);
-            let mut digests: Vec<_> = homes
-                .homes()
-                .iter()
-                .map(|home| state(&self.processes[home.0 as usize - 1]).digest())
-                .collect();
+            let mut digests: Vec<_> = self.home_states(ring, key).map(|(_, state)| state.digest()).collect();
             digests.dedup();
             let numbered = self.processes.iter().zip(1..).filter(|(process, _)| process.exists);
             let copies = numbered
-                .filter(|(process, _)| !state(process).is_empty())
-                .map(|(process, number)| {
-                    (NodeId(number).to_string(), siblings_in_words(&state(process), self.clients.truth()))
-                })
+                .map(|(process, number)| (NodeId(number), process.disk.read(key)))
+                .filter(|(_, state)| !state.is_empty())
+                .map(|(node, state)| (node.to_string(), siblings_in_words(state, self.clients.truth())))
                 .collect();
             KeyCopies { key: key.to_string(), copies, agrees: digests.len() <= 1 }
         };
         self.clients.keys().iter().map(copies).filter(|copies| !copies.copies.is_empty()).collect()
     }
 
-    fn node_state(
-        &self,
-        recording: &Recording,
-        node: u32,
-        key: Option<&Key>,
-        key_place: Option<&KeyPlace>,
-    ) -> NodeState {
+    fn node_state(&self, recording: &Recording, node: u32, key: Option<(&Key, &KeyPlace)>) -> NodeState {
         let process = &self.processes[node as usize];
         let is_up = process.node.is_some();
         let stopped = recording.downs.iter().rev().find(|down| down.node == node && down.until_ns.is_none());
@@ -195,7 +173,7 @@ impl Simulator<'_> {
             is_up,
             since_ns,
             boot: process.disk.boots,
-            record: key.zip(key_place).map(|(key, key_place)| self.record_state(node, key, key_place)),
+            record: key.map(|(key, key_place)| self.record_state(node, key, key_place)),
             hints: process.disk.hint_totals().into_iter().map(hint).collect(),
             view: process.node.as_ref().map(View::of),
         }
@@ -221,13 +199,12 @@ impl Simulator<'_> {
     }
 
     fn version_state(&self, version: &Version) -> VersionState {
-        let value = value_in_words(&version.value, self.clients.truth());
         VersionState {
             write: Some(version_in_words(version, self.clients.truth())),
             dot: version.dot.to_string(),
             past: version.past.entries().iter().map(ToString::to_string).collect(),
             is_tombstone: version.value == cartwheel_core::version::Value::Tombstone,
-            value,
+            value: value_in_words(&version.value, self.clients.truth()),
             request: request_name(version.request),
             written_at: clock::since_epoch(version.written_at),
         }

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
-use cartwheel_core::{Key, Node};
+use cartwheel_core::{Key, Status};
 
 use crate::simulator::Process;
 use crate::simulator::disk::Disk;
@@ -68,12 +68,19 @@ impl<'a> ClusterSnapshot<'a> {
         &self.processes[node.0 as usize - 1].disk
     }
 
+    /// Returns the status of `node`, or `None` while it is down.
+    pub fn status(&self, node: NodeId) -> Option<Status<'a>> {
+        self.processes.get(node.0 as usize - 1)?.status()
+    }
+
+    /// Returns the status of each running node.
+    pub fn statuses(&self) -> impl Iterator<Item = Status<'a>> + use<'a> {
+        self.processes.iter().filter_map(Process::status)
+    }
+
     /// Returns the number of homes of `key`, as `node` sees it. This is the cluster's N, unless the bucket has fewer.
     pub fn replicas(&self, node: NodeId, key: &Key) -> u8 {
-        let process = self.processes.get(node.0 as usize - 1);
-        let Some(status) = process.and_then(|process| process.node.as_ref()).map(Node::status) else {
-            return self.n;
-        };
+        let Some(status) = self.status(node) else { return self.n };
         if status.cluster().props.is_empty() { self.n } else { status.effective_props_of_key(key).n }
     }
 
@@ -100,8 +107,7 @@ impl<'a> ClusterSnapshot<'a> {
     }
 
     pub fn ring(&self, node: NodeId) -> Option<&'a Ring> {
-        let process = self.processes.get(node.0 as usize - 1)?;
-        Some(&process.node.as_ref()?.status().cluster().ring)
+        Some(&self.status(node)?.cluster().ring)
     }
 
     /// Returns two copies of `key` for each disk of the cluster: the current state, and the one after a crash now.

@@ -94,11 +94,8 @@ impl HandoffOracle {
         findings: &mut Findings,
     ) {
         let superseded = snapshot.superseded_by(removal.state);
-        let counts = |at: NodeId| {
-            let node = snapshot.processes[at.0 as usize - 1].node.as_ref();
-            at != removal.node
-                && (!outdated_disks.contains(&at) || node.is_some_and(|node| node.status().serves()))
-        };
+        let serves = |at| snapshot.status(at).is_some_and(|status| status.serves());
+        let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
         for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
             let older = snapshot.truth.of_siblings(held).find(|write| {
                 let place = snapshot.truth.place(*write);

@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cartwheel_core::Key;
 use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Entry, Part, Query};
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::{Key, Node};
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::scenario::Scenario;
@@ -202,11 +202,9 @@ fn keys_of_first_homes(
     keys: &BTreeSet<Key>,
     holds: impl Fn(&NodeId, &Key) -> bool,
 ) -> BTreeSet<Key> {
-    let process = &snapshot.processes[node.0 as usize - 1];
-    let Some(status) = process.node.as_ref().map(Node::status) else { return BTreeSet::new() };
-    if status.recovering() > 0 {
+    let Some(status) = snapshot.status(node).filter(|status| status.recovering() == 0) else {
         return BTreeSet::new();
-    }
+    };
     let (cluster, suspected) = (status.cluster(), status.suspected());
     let has_changed =
         |key: &Key| cluster.props.iter().any(|(bucket, register)| register.count > 1 && bucket.contains(key));

@@ -202,8 +202,7 @@ impl AckedWrites {
 /// Returns the ring versions that serving nodes use for new gets, and those that they use for puts, including
 /// unanswered ones. Unanswered gets do not matter, because a get need not return a put that began after it.
 fn rings_in_use(snapshot: &ClusterSnapshot<'_>) -> (BTreeSet<RingVersion>, BTreeSet<RingVersion>) {
-    let running = snapshot.processes.iter().filter_map(|process| process.node.as_ref());
-    let all: Vec<_> = running.map(|node| node.status()).filter(|status| status.serves()).collect();
+    let all: Vec<_> = snapshot.statuses().filter(|status| status.serves()).collect();
     let newest = all.iter().map(|status| status.cluster()).max_by_key(|cluster| cluster.ring.version());
     let gone = |node| newest.and_then(|newest| newest.status(node)).is_some_and(|status| status.is_gone());
     let there = all.iter().filter(|status| !gone(status.node()));

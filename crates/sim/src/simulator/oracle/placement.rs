@@ -36,8 +36,7 @@ pub struct PlacementOracle {
 impl PlacementOracle {
     /// `node` changes to another ring version. Checks that version if it is new.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let process = &snapshot.processes[node.0 as usize - 1];
-        let Some(cluster) = process.node.as_ref().map(|node| node.status().cluster()) else { return };
+        let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
         let version = cluster.ring.version();
         if version.epoch.0 == 0 || !self.checked.insert(version) {
             return;
@@ -71,10 +70,8 @@ impl PlacementOracle {
     /// Checks at the end of a run that each record is at one of its homes. `ring` is the final ring of all nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         for (node, process) in (0..).map(name).zip(snapshot.processes) {
-            let status = process.node.as_ref().map(|running| running.status());
-            let is_gone = status
-                .is_none_or(|status| status.cluster().status(node).is_none_or(|status| status.is_gone()));
-            if !process.exists || is_gone {
+            let status = process.status().and_then(|status| status.cluster().status(node));
+            if !process.exists || status.is_none_or(|status| status.is_gone()) {
                 continue;
             }
             let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);

@@ -17,9 +17,7 @@ impl RecoveryOracle {
     /// `node` has an empty disk. It differs from a first start only if the other nodes know of an earlier start.
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         self.0.remove(&node);
-        let others = snapshot.processes.iter().filter_map(|process| process.node.as_ref());
-        let others: Vec<_> =
-            others.map(|other| other.status()).filter(|status| status.node() != node).collect();
+        let others: Vec<_> = snapshot.statuses().filter(|status| status.node() != node).collect();
         let is_known = others
             .iter()
             .all(|status| status.cluster().members.get(&node).is_some_and(|member| !member.boots.is_empty()));

@@ -100,8 +100,7 @@ impl RingConvergeOracle {
     }
 
     pub fn record_departures(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        let mut running = snapshot.processes.iter().filter_map(|process| process.node.as_ref());
-        if !running.any(|node| node.status().cluster().members.has_gone()) {
+        if !snapshot.statuses().any(|status| status.cluster().members.has_gone()) {
             return;
         }
         let all = serving_nodes(snapshot);
@@ -110,8 +109,7 @@ impl RingConvergeOracle {
         let to_all = |node: &NodeId| {
             all.iter().all(|(_, cluster)| cluster.status(*node).is_some_and(|status| status.is_gone()))
         };
-        let gone: Vec<NodeId> = gone.filter(to_all).collect();
-        self.departed.extend(gone);
+        self.departed.extend(gone.filter(to_all));
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
@@ -144,7 +142,7 @@ impl RingConvergeOracle {
 /// Returns the cluster state that each active member knows.
 fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster)> {
     let running = (0..).map(name).zip(snapshot.processes).filter(|(_, process)| process.exists);
-    let status = running.filter_map(|(node, process)| Some((node, process.node.as_ref()?.status())));
+    let status = running.filter_map(|(node, process)| Some((node, process.status()?)));
     status.filter(|(_, status)| status.serves()).map(|(node, status)| (node, status.cluster())).collect()
 }
 
