@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cartwheel_core::Answer;
 use cartwheel_core::datatype::{
-    DataType, Field, FieldKind, FieldOp, FieldValue, Map, MapOp, MergedValue, Op, SetOp, State,
+    DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Op, SetOp, State,
 };
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
@@ -78,9 +78,8 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
             let element = nth(set.elements(), drawn)?;
             Op::Set(SetOp { adds: Vec::new(), removes: vec![element] })
         }
-        (TypeSpec::Map, State::Map(map)) if drawn.is_multiple_of(2) => {
-            let set = field_value(map, SET, FieldKind::Set)?;
-            let FieldValue::Set(set) = set else { return None };
+        (TypeSpec::Map, State::Map(_)) if drawn.is_multiple_of(2) => {
+            let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else { return None };
             let removes = vec![nth(set.elements(), drawn / 2)?];
             update(SET, FieldOp::Set(SetOp { adds: Vec::new(), removes }))
         }
@@ -125,44 +124,35 @@ fn set_effect(path: Path, op: &SetOp) -> Option<Effect> {
 }
 
 pub fn counter_value(value: &DataType, path: &Path) -> i128 {
-    match (value.state(), path.as_slice()) {
-        (State::Counter(counter), []) => counter.value(),
-        (State::Map(map), [field]) => match field_value(map, field, FieldKind::Counter) {
-            Some(FieldValue::Counter(counter)) => counter.value(),
-            _ => 0,
-        },
+    match (value.state(), field_at(value, path, FieldKind::Counter)) {
+        (State::Counter(counter), _) if path.is_empty() => counter.value(),
+        (_, Some(FieldValue::Counter(counter))) => counter.value(),
         _ => 0,
     }
 }
 
 pub fn contains_element(value: &DataType, path: &Path, element: &Bytes) -> bool {
-    let is_in = |map: &Map, field| match field_value(map, field, FieldKind::Set) {
-        Some(FieldValue::Set(set)) => set.0.contains_key(element),
-        _ => false,
-    };
-    match (value.state(), path.as_slice()) {
-        (State::Set(set), []) => set.0.contains_key(element),
-        (State::Map(map), [field]) => is_in(map, field),
-        (State::Map(map), [outer, field]) => match field_value(map, outer, FieldKind::Map) {
-            Some(FieldValue::Map(map)) => is_in(map, field),
-            _ => false,
-        },
+    match (value.state(), field_at(value, path, FieldKind::Set)) {
+        (State::Set(set), _) if path.is_empty() => set.0.contains_key(element),
+        (_, Some(FieldValue::Set(set))) => set.0.contains_key(element),
         _ => false,
     }
 }
 
 pub fn register_value(value: &DataType, path: &Path) -> Option<Bytes> {
-    match (value.state(), path.as_slice()) {
-        (State::Map(map), [field]) => match field_value(map, field, FieldKind::Register)? {
-            FieldValue::Register(register) => register.value().cloned(),
-            _ => None,
-        },
-        _ => None,
-    }
+    let FieldValue::Register(register) = field_at(value, path, FieldKind::Register)? else { return None };
+    register.value().cloned()
 }
 
-fn field_value<'a>(map: &'a Map, text: &'static str, kind: FieldKind) -> Option<&'a FieldValue> {
-    map.0.get(&Field { name: name(text), kind }).map(|entry| &entry.value)
+/// Returns the field of a map, or of a map within it, that `path` leads to.
+fn field_at<'a>(value: &'a DataType, path: &[&'static str], kind: FieldKind) -> Option<&'a FieldValue> {
+    let (last, outer) = path.split_last()?;
+    let map = match (value.state(), field_at(value, outer, FieldKind::Map)) {
+        (State::Map(map), _) if outer.is_empty() => map,
+        (_, Some(FieldValue::Map(map))) => map,
+        _ => return None,
+    };
+    map.0.get(&Field { name: name(last), kind }).map(|entry| &entry.value)
 }
 
 fn nth<'a>(elements: impl Iterator<Item = &'a Bytes>, drawn: u64) -> Option<Bytes> {

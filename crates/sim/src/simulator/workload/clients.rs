@@ -210,7 +210,7 @@ impl Clients {
         reached: bool,
     ) -> NextStep {
         match result {
-            Some(Ok(answer)) => self.on_success(client, now_ns, &answer),
+            Some(Ok(answer)) => self.end_request(client, now_ns, Ok(&answer)),
             Some(Err(error)) => self.on_failure(client, now_ns, &AttemptFailure::Error(error)),
             None if reached => self.on_failure(client, now_ns, &AttemptFailure::Disconnected),
             None => self.on_failure(client, now_ns, &AttemptFailure::Unreachable),
@@ -293,35 +293,49 @@ impl Clients {
         OutgoingRequest { node: pending.node, request: pending.request, key, op, crash_after: None }
     }
 
-    fn on_success(&mut self, client: usize, now_ns: u64, answer: &Answer) -> NextStep {
+    /// Records the result of the last attempt of a request, and continues or ends the visit.
+    fn end_request(
+        &mut self,
+        client: usize,
+        now_ns: u64,
+        result: Result<&Answer, &AttemptFailure>,
+    ) -> NextStep {
         let Some(pending) = self.clients[client].pending.take() else { return NextStep::Rest };
-        let took_us = (now_ns - pending.began_ns) / 1_000;
-        self.remember(client, pending.key, answer);
-        match pending.action {
-            Action::Reading { more } => {
-                self.gets.record_success(took_us);
-                self.continue_after_read(client, pending.key, more, now_ns, answer)
+        let PendingRequest { key, request, action, .. } = pending;
+        let tally = if let Action::Reading { .. } = action { &mut self.gets } else { &mut self.puts };
+        match result {
+            _ if self.clients[client].is_loading => {}
+            Ok(_) => tally.record_success((now_ns - pending.began_ns) / 1_000),
+            Err(failure) => tally.record_failure(failure),
+        }
+        if let Ok(answer) = result {
+            self.remember(client, key, answer);
+        }
+        match (action, result) {
+            (Action::Reading { more }, Ok(read)) => {
+                return self.continue_after_read(client, key, more, now_ns, read);
             }
-            Action::Writing(write) => {
-                if !self.clients[client].is_loading {
-                    self.puts.record_success(took_us);
-                }
-                let by = answer.by.iter().map(ToString::to_string).collect();
-                self.record(client, pending.key, write, Outcome::Acked, now_ns, by);
-                self.end_visit(client, now_ns)
+            (Action::Reading { .. }, Err(_)) => {}
+            (Action::Writing(PendingWrite { id, value, seen, what }), _) => {
+                let (outcome, acked_by) = match result {
+                    Ok(answer) => {
+                        self.truth.mark_acknowledged(id);
+                        (Outcome::Acked, answer.by.iter().map(ToString::to_string).collect())
+                    }
+                    Err(_) if pending.maybe_done => (Outcome::Unknown, Vec::new()),
+                    Err(_) => (Outcome::Refused, Vec::new()),
+                };
+                let (client, key) = (client as u32 + 1, self.keyspace.name(key).to_owned());
+                let (seen, deletes, ended_ns) = (seen.writes, value == Value::Tombstone, now_ns);
+                let write = Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by };
+                self.history.record(write);
             }
-            Action::Changing { op, context } => {
-                self.puts.record_success(took_us);
-                let (key, request) = (pending.key, pending.request);
-                self.record_change(Change { key, request, op, context, is_acked: true });
-                self.end_visit(client, now_ns)
+            (Action::Changing { op, context }, _) => {
+                let change = Change { key, request, op, context, is_acked: result.is_ok() };
+                self.truth.add_change(change, self.keyspace.keys()[key].clone());
             }
         }
-    }
-
-    fn record_change(&mut self, change: Change) {
-        let key = self.keyspace.keys()[change.key].clone();
-        self.truth.add_change(change, key);
+        self.end_visit(client, now_ns)
     }
 
     /// Continues a visit after a read: reads the next key, writes, or ends the visit.
@@ -336,10 +350,9 @@ impl Clients {
         let does = self.clients[client].plan.as_ref().map_or(VisitAction::Read, |plan| plan.does);
         if more > 0
             && key + 1 < self.keyspace.keys().len()
-            && let Some(RequestSpec { node, strict, primary, .. }) =
-                self.clients[client].plan.as_ref().and_then(|plan| plan.read)
+            && let Some(first) = self.clients[client].plan.as_ref().and_then(|plan| plan.read)
         {
-            let again = RequestSpec { node, strict, primary, crash: None };
+            let again = RequestSpec { crash: None, ..first };
             let action = Action::Reading { more: more - 1 };
             return NextStep::Ask(self.start_request(client, key + 1, now_ns, action, again));
         }
@@ -350,69 +363,29 @@ impl Clients {
             }
             self.choose_action(client, VisitAction::Add);
         }
-        if let KindSpec::DataTypes { of, .. } = self.spec.kind {
-            let Some((op, context)) = changes::removal(of, self.next_request(client), read) else {
-                return self.end_visit(client, now_ns);
-            };
-            let request = self.choose_request(client, false);
-            let action = Action::Changing { op, context: Some(context) };
-            return NextStep::Ask(self.start_request(client, key, now_ns, action, request));
-        }
-        let write = self.decide(client, key, read);
+        let action = match self.spec.kind {
+            KindSpec::DataTypes { of, .. } => match changes::removal(of, self.next_request(client), read) {
+                Some((op, context)) => Action::Changing { op, context: Some(context) },
+                None => return self.end_visit(client, now_ns),
+            },
+            _ => Action::Writing(self.decide(client, key, read)),
+        };
         let request = self.choose_request(client, false);
-        NextStep::Ask(self.start_request(client, key, now_ns, Action::Writing(write), request))
+        NextStep::Ask(self.start_request(client, key, now_ns, action, request))
     }
 
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
-        let nodes = self.nodes;
-        let state = &mut self.clients[client];
-        let Some(pending) = &mut state.pending else { return NextStep::Rest };
+        let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
         pending.maybe_done |= failure.is_maybe_done();
-        if pending.attempts <= self.spec.retries {
-            if pending.maybe_done {
-                self.truth.mark_repeated(pending.request);
-            }
-            pending.attempts += 1;
-            pending.node = (pending.node + 1) % nodes;
-            return NextStep::Ask(self.ask(client));
+        if pending.attempts > self.spec.retries {
+            return self.end_request(client, now_ns, Err(failure));
         }
-        let Some(pending) = state.pending.take() else { return NextStep::Rest };
-        match pending.action {
-            Action::Reading { .. } => self.gets.record_failure(failure),
-            Action::Writing(write) => {
-                if !state.is_loading {
-                    self.puts.record_failure(failure);
-                }
-                let outcome = if pending.maybe_done { Outcome::Unknown } else { Outcome::Refused };
-                self.record(client, pending.key, write, outcome, now_ns, Vec::new());
-            }
-            Action::Changing { op, context } => {
-                self.puts.record_failure(failure);
-                let (key, request) = (pending.key, pending.request);
-                self.record_change(Change { key, request, op, context, is_acked: false });
-            }
+        if pending.maybe_done {
+            self.truth.mark_repeated(pending.request);
         }
-        self.end_visit(client, now_ns)
-    }
-
-    fn record(
-        &mut self,
-        client: usize,
-        key: usize,
-        write: PendingWrite,
-        outcome: Outcome,
-        ended_ns: u64,
-        acked_by: Vec<String>,
-    ) {
-        let PendingWrite { id, seen, what, value, .. } = write;
-        if outcome == Outcome::Acked {
-            self.truth.mark_acknowledged(id);
-        }
-        let deletes = value == Value::Tombstone;
-        let key = self.keyspace.name(key).to_owned();
-        let client = client as u32 + 1;
-        let seen = seen.writes;
-        self.history.record(Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by });
+        pending.attempts += 1;
+        pending.node = (pending.node + 1) % self.nodes;
+        NextStep::Ask(self.ask(client))
     }
 }

@@ -45,13 +45,8 @@ impl Keyspace {
             Key::new(spec.kind.bucket(number % spec.buckets).as_bytes(), key.as_bytes())
         };
         let keys: Vec<Key> = (0..spec.keys).map(name).collect();
-        Self {
-            names: keys.iter().map(Key::to_string).collect(),
-            keys,
-            existing,
-            newest: existing - 1,
-            chooser,
-        }
+        let names = keys.iter().map(Key::to_string).collect();
+        Self { keys, names, existing, newest: existing - 1, chooser }
     }
 
     pub fn keys(&self) -> &[Key] {

@@ -27,48 +27,36 @@ impl Intent {
 impl KindSpec {
     /// Chooses what a visit does. For carts, some of this is chosen only after the cart was read.
     pub(super) fn intent(&self, delete: Probability, stream: &mut Stream) -> Intent {
-        let reads_only = |read: &Probability, stream: &mut Stream, otherwise| {
-            Intent::of(if stream.happens(read.chance()) { VisitAction::Read } else { otherwise })
+        let either = |stream: &mut Stream, chance: &Probability, this, otherwise| {
+            if stream.happens(chance.chance()) { this } else { otherwise }
         };
-        match self {
-            Self::Cart { blind, .. } => Intent::of(if stream.happens(blind.chance()) {
-                VisitAction::AddBlindly
-            } else {
-                VisitAction::Add
-            }),
+        Intent::of(match self {
+            Self::Cart { blind, .. } => either(stream, blind, VisitAction::AddBlindly, VisitAction::Add),
             Self::DataTypes { read, remove, .. } => {
-                let does = if stream.happens(remove.chance()) {
-                    VisitAction::Remove
-                } else {
-                    VisitAction::AddBlindly
-                };
-                reads_only(read, stream, does)
+                let change = either(stream, remove, VisitAction::Remove, VisitAction::AddBlindly);
+                either(stream, read, VisitAction::Read, change)
             }
-            _ if stream.happens(delete.chance()) => Intent::of(VisitAction::Delete),
-            Self::Registers { read } => reads_only(read, stream, VisitAction::AddBlindly),
-            Self::Counters { read } => reads_only(read, stream, VisitAction::Add),
-            Self::Ycsb { mix, scan_max } => mix.intent(*scan_max, stream),
-        }
+            _ if stream.happens(delete.chance()) => VisitAction::Delete,
+            Self::Registers { read } => either(stream, read, VisitAction::Read, VisitAction::AddBlindly),
+            Self::Counters { read } => either(stream, read, VisitAction::Read, VisitAction::Add),
+            Self::Ycsb { mix, scan_max } => return mix.intent(*scan_max, stream),
+        })
     }
 
     /// Applies the write `id` to the items that were read, except for carts. It returns a description for the report.
-    pub(super) fn change(&self, items: &mut Items, id: WriteId) -> String {
-        let WriteId(number) = id;
-        let mut rest = "";
-        match self {
-            Self::Counters { .. } if items.len() < INCREMENTS_MAX => {}
-            Self::Counters { .. } => {
-                rest = ", and begins anew";
-                items.clear();
+    pub(super) fn change(&self, items: &mut Items, WriteId(number): WriteId) -> String {
+        let (replaces, what) = match self {
+            Self::Counters { .. } if items.len() < INCREMENTS_MAX => {
+                (false, format!("adds increment {number}"))
             }
-            _ => items.clear(),
+            Self::Counters { .. } => (true, format!("adds increment {number}, and begins anew")),
+            _ => (true, format!("writes value {number}")),
+        };
+        if replaces {
+            items.clear();
         }
         items.insert(number);
-        if let Self::Counters { .. } = self {
-            format!("adds increment {number}{rest}")
-        } else {
-            format!("writes value {number}")
-        }
+        what
     }
 }
 

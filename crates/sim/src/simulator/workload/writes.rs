@@ -21,9 +21,7 @@ impl Clients {
     }
 
     fn view(&self, shown: &Answer) -> KeyView {
-        let mut view = KeyView { context: shown.context(), ..KeyView::default() };
-        view.writes.extend(self.truth.of_siblings(&shown.siblings));
-        view
+        KeyView { context: shown.context(), writes: self.truth.of_siblings(&shown.siblings).collect() }
     }
 
     /// Deletes the key, or merges the versions that were read and changes the result.
@@ -74,8 +72,7 @@ impl Clients {
             return format!("checks out {count} items");
         }
         let drawn = self.clients[client].stream.index(items.len().max(1));
-        let selected = items.nth(self.choose_item(client, drawn));
-        match selected {
+        match items.nth(self.choose_item(client, drawn)) {
             Some(item) if removes => {
                 items.remove(item);
                 format!("removes item {item}")
