@@ -48,6 +48,7 @@ pub use self::listener::{NodeEvent, run_heard};
 use self::listings::Listings;
 use self::nemesis::Nemesis;
 use self::network::Network;
+pub(crate) use self::network::message_role;
 use self::operator::Operator;
 use self::oracle::{ClusterSnapshot, Oracle, Rings};
 pub(crate) use self::process::Process;

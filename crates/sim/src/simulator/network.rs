@@ -1,6 +1,6 @@
 //! Simulates the network: directed links between nodes, with latency, loss, duplication, reordering and faults.
 
-mod message_role;
+pub(crate) mod message_role;
 mod pending_requests;
 
 use std::collections::BTreeMap;

@@ -71,21 +71,15 @@ impl Recorder {
     }
 
     fn step(&mut self, at_ns: u64, lane: Lane, what: StepKind) -> &mut Step {
-        let steps = &mut self.recording.steps;
-        steps.push(Step::new(at_ns, lane, what));
-        let last = steps.len() - 1;
-        &mut steps[last]
+        self.recording.steps.push_mut(Step::new(at_ns, lane, what))
     }
 
     /// Adds a step of a message, such as its sending or its arrival.
-    fn message_step(&mut self, at_ns: u64, lane: Lane, what: StepKind, message: usize) {
-        let MessageTrace { keys, request, text, copy_of, .. } = &self.recording.messages[message];
-        let (keys, request) = (keys.clone(), *request);
-        let is_copy = copy_of.is_some() && what != StepKind::Send;
-        let text = if is_copy { format!("{text} (a second copy)") } else { String::new() };
-        let step = self.step(at_ns, lane, what);
-        step.message = Some(message);
-        (step.keys, step.request, step.text) = (keys, request, text);
+    fn message_step(&mut self, at_ns: u64, lane: Lane, what: StepKind, index: usize) {
+        let message = &self.recording.messages[index];
+        let is_copy = message.copy_of.is_some() && what != StepKind::Send;
+        let text = if is_copy { format!("{} (a second copy)", message.text) } else { String::new() };
+        self.recording.steps.push(Step { text, ..message.step(index, at_ns, lane, what) });
     }
 
     /// Records a message to a peer. `arrivals` has a time for each copy: none if it is lost, two if it is duplicated.
@@ -97,19 +91,21 @@ impl Recorder {
         message: &Message,
         arrivals: [Option<u64>; 2],
     ) {
-        let summary = describe::summary(message, snapshot.truth);
-        let keys = self.ops.keys(&summary, from, Some(to));
+        let trace = self.ops.trace(message, snapshot.truth, from, to, snapshot.at_ns);
         let original = self.recording.messages.len();
         let outcome = |due: Option<u64>| due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         let [first, second] = arrivals;
-        let trace = summary.trace(keys, (from, to), snapshot.at_ns, outcome(first));
-        let copy = MessageTrace { outcome: outcome(second), copy_of: Some(original), ..trace.clone() };
-        for (due, trace) in [(first, Some(trace)), (second, second.map(|_| copy))] {
+        let copy = second.map(|_| MessageTrace {
+            outcome: outcome(second),
+            copy_of: Some(original),
+            ..trace.clone()
+        });
+        self.recording.messages.push(MessageTrace { outcome: outcome(first), ..trace });
+        self.recording.messages.extend(copy);
+        for (index, due) in (original..).zip(arrivals) {
             if let Some(due) = due {
-                let next = self.recording.messages.len();
-                self.under_way.entry((from, to, due)).or_default().push_back(next);
+                self.under_way.entry((from, to, due)).or_default().push_back(index);
             }
-            self.recording.messages.extend(trace);
         }
         self.message_step(snapshot.at_ns, Lane::Node(from), StepKind::Send, original);
     }
@@ -174,10 +170,8 @@ impl Recorder {
                 let Some(call) = waiting else { return };
                 let lanes = (lane, Lane::Client(call.client));
                 let text = describe::response(&reply.result, snapshot.truth);
-                let message = self.send_client_message(at, lanes, text, call.request);
-                if let Some(call) = self.calls.get_mut(&reply.call) {
-                    call.response_message = Some(message);
-                }
+                let response_message = Some(self.send_client_message(at, lanes, text, call.request));
+                self.calls.insert(reply.call, Call { response_message, ..call });
             }
             _ => {
                 let Some((what, keys, text)) = describe::output(output) else { return };
@@ -342,15 +336,10 @@ impl Recorder {
             return;
         }
         self.sampled_ns = Some(at_ns);
-        let mut siblings: BTreeMap<&Key, usize> = BTreeMap::new();
-        for disk in snapshot.processes.iter().map(|process| &process.disk) {
-            for key in disk.keys() {
-                let siblings = siblings.entry(key).or_default();
-                *siblings = (*siblings).max(disk.read(key).versions().len());
-            }
-        }
-        let siblings_max = siblings.values().max().copied().unwrap_or(0) as u32;
-        let hints = snapshot.processes.iter().map(|process| process.disk.hints() as u32).collect();
+        let disks = snapshot.processes.iter().map(|process| &process.disk);
+        let states = disks.clone().flat_map(|disk| disk.keys().map(|key| disk.read(key)));
+        let siblings_max = states.map(|state| state.versions().len() as u32).max().unwrap_or(0);
+        let hints = disks.map(|disk| disk.hints() as u32).collect();
         self.recording.samples.push(Sample { at_ns, hints, siblings_max });
     }
 }

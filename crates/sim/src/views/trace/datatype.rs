@@ -73,6 +73,6 @@ fn join_in_braces(words: impl Iterator<Item = String>) -> String {
     format!("{{{}}}", join(words, " "))
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(super) fn text(bytes: &[u8]) -> String {
     text_of(bytes).unwrap_or_else(|| format!("{} bytes", bytes.len()))
 }

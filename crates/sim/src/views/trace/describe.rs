@@ -17,62 +17,41 @@ use serde_json::Value as Json;
 use super::datatype;
 use super::recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
 use crate::scenario::Fault;
+use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
 use crate::views::words::join;
 
 /// The maximum length of a text that comes from a `Debug` implementation.
 const DEBUG_CHARS_MAX: usize = 240;
 
-#[derive(Debug)]
-pub(crate) struct Summary {
-    pub kind: &'static str,
-    pub purpose: MessagePurpose,
-    pub keys: Vec<Key>,
-    /// The operation that the message belongs to. Requests name one of the sender, and replies one of the receiver.
-    pub op: Option<(OpId, OpOwner)>,
-    pub request: Option<RequestId>,
-    pub text: String,
-}
-
-impl Summary {
-    fn new(kind: &'static str, purpose: MessagePurpose, keys: Vec<Key>, text: String) -> Self {
-        Self { kind, purpose, keys, op: None, request: None, text }
-    }
-
-    pub fn trace(
-        self,
-        keys: Vec<Key>,
-        (from, to): (u32, u32),
-        sent_ns: u64,
-        outcome: MessageOutcome,
-    ) -> MessageTrace {
-        let Self { kind, purpose, request, text, .. } = self;
-        let (from, to) = (Lane::Node(from), Lane::Node(to));
-        MessageTrace { from, to, kind, purpose, keys, request, text, sent_ns, outcome, copy_of: None }
-    }
-}
+/// The kind of a message, the keys that it contains, and a description of its other contents.
+type Summary = (&'static str, Vec<Key>, String);
 
 /// The keys of the operations of each node. Replies do not contain the key.
 #[derive(Debug, Default)]
 pub(crate) struct Operations(BTreeMap<(u32, OpId), Key>);
 
 impl Operations {
-    /// Returns the keys of a message. For a reply, these are the keys of its request.
-    pub fn keys(&mut self, summary: &Summary, from: u32, to: Option<u32>) -> Vec<Key> {
-        let Some((op, op_owner)) = summary.op else { return summary.keys.clone() };
-        let owner = if op_owner == OpOwner::Sender { Some(from) } else { to };
-        if let (OpOwner::Sender, [key]) = (op_owner, summary.keys.as_slice()) {
-            self.0.insert((from, op), key.clone());
+    /// Describes a message between nodes that was sent at `at`. A reply gets the key of its request.
+    pub fn trace(&mut self, message: &Message, truth: &Truth, from: u32, to: u32, at: u64) -> MessageTrace {
+        let (purpose, (kind, mut keys, text)) = summary(message, truth);
+        if matches!(purpose, MessagePurpose::Replica | MessagePurpose::Forward) {
+            match (classify(message).1, keys.first()) {
+                (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), key.clone()),
+                (Role::Request(op, _), None) => keys.extend(self.0.get(&(from, op)).cloned()),
+                (Role::PartialReply(op) | Role::FinalReply(op), _) => {
+                    keys.extend(self.0.get(&(to, op)).cloned());
+                }
+                (Role::OneWay, _) => {}
+            }
         }
-        let Some(owner) = owner.filter(|_| summary.keys.is_empty()) else { return summary.keys.clone() };
-        self.0.get(&(owner, op)).into_iter().cloned().collect()
+        let request = match message {
+            Message::Forward(ForwardMessage::Request { request, .. }) => Some(*request),
+            _ => None,
+        };
+        let (from, to, outcome) = (Lane::Node(from), Lane::Node(to), MessageOutcome::UnderWay(None));
+        MessageTrace { from, to, kind, purpose, keys, request, text, sent_ns: at, outcome, copy_of: None }
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OpOwner {
-    Sender,
-    Receiver,
 }
 
 /// Returns the name of a request: `c3.7` is the seventh of client 3. Real clients have random ids, in hexadecimal.
@@ -104,7 +83,7 @@ pub(crate) fn value(value: &Value, truth: &Truth) -> String {
     };
     let rest = bytes.get(8..).unwrap_or_default();
     if truth.of_value(bytes).is_none() || rest.len() % 8 != 0 {
-        return text_of(bytes).unwrap_or_else(|| format!("{} bytes", bytes.len()));
+        return datatype::text(bytes);
     }
     let numbers = rest.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap_or_default()));
     format!("{{{}}}", join(numbers, " "))
@@ -177,9 +156,9 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     }
 }
 
-/// Describes an event that a node reported, and returns its key.
-fn event(event: &Event) -> (Option<&Key>, String) {
-    let key = match event {
+/// Returns the key of an event that a node reported.
+fn key_of(event: &Event) -> Option<&Key> {
+    match event {
         Event::SloppyWrite { key }
         | Event::HintStored { key, .. }
         | Event::HintRefused { key, .. }
@@ -194,8 +173,7 @@ fn event(event: &Event) -> (Option<&Key>, String) {
         | Event::HandedOver { key }
         | Event::Reaped { key } => Some(key),
         _ => None,
-    };
-    (key, debug(event))
+    }
 }
 
 /// Describes an input that is neither a message of a peer nor a request of a client.
@@ -213,21 +191,17 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
 
 /// Describes an output that is neither a message nor for the disk, and returns its key.
 pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
-    let (what, text) = match output {
-        Output::Event(of_node) => {
-            let (key, text) = event(of_node);
-            return Some((StepKind::Note, key.into_iter().cloned().collect(), text));
-        }
-        Output::AdminReply(reply) => (StepKind::Operator, debug(&reply.result)),
+    Some(match output {
+        Output::Event(event) => (StepKind::Note, key_of(event).into_iter().cloned().collect(), debug(event)),
+        Output::AdminReply(reply) => (StepKind::Operator, Vec::new(), debug(&reply.result)),
         Output::StartOver { seen, number } => {
             let text =
                 format!("its disk is an old copy: peers have seen boot {seen}, and this is boot {number}");
-            (StepKind::Note, text)
+            (StepKind::Note, Vec::new(), text)
         }
-        Output::Coverage(reply) => (StepKind::Note, listing_response(reply)),
+        Output::Coverage(reply) => (StepKind::Note, Vec::new(), listing_response(reply)),
         Output::Reply(_) | Output::Send { .. } | Output::Storage(_) | Output::Contact { .. } => return None,
-    };
-    Some((what, Vec::new(), text))
+    })
 }
 
 /// Describes a fault: its kind and its settings.
@@ -253,12 +227,16 @@ fn debug<W: std::fmt::Debug>(what: &W) -> String {
     }
 }
 
-pub(crate) fn summary(message: &Message, truth: &Truth) -> Summary {
+fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
+    let membership = |kind, text| (MessagePurpose::Membership, (kind, Vec::new(), text));
     match message {
-        Message::Replica(message) => replica(message, truth),
-        Message::Forward(message) => forward(message, truth),
-        Message::AntiEntropy(message) => anti_entropy(message),
-        Message::Reap(message) => reap(message),
+        Message::Replica(message) => (MessagePurpose::Replica, replica(message, truth)),
+        Message::Forward(message) => (MessagePurpose::Forward, forward(message, truth)),
+        Message::AntiEntropy(
+            message @ (AntiEntropyMessage::Compare { .. } | AntiEntropyMessage::Differ { .. }),
+        ) => (MessagePurpose::Trees, anti_entropy(message)),
+        Message::AntiEntropy(message) => (MessagePurpose::AntiEntropy, anti_entropy(message)),
+        Message::Reap(message) => (MessagePurpose::Reap, reap(message)),
         Message::Liveness(LivenessMessage::Ping) => membership("ping", String::new()),
         Message::Liveness(LivenessMessage::Pong) => membership("pong", String::new()),
         Message::Membership(
@@ -273,7 +251,7 @@ pub(crate) fn summary(message: &Message, truth: &Truth) -> Summary {
             membership("gossip-state", format!("{members} members, ring {ring}{}", readiness(*ready)))
         }
         Message::Swim(bytes) => membership("swim", format!("{} bytes", bytes.len())),
-        Message::Coverage(message) => coverage(message),
+        Message::Coverage(message) => (MessagePurpose::Replica, coverage(message)),
     }
 }
 
@@ -305,66 +283,50 @@ fn listing_response(reply: &CoverageReply) -> String {
 }
 
 fn coverage(message: &CoverageMessage) -> Summary {
-    let (kind, op, text) = match message {
-        CoverageMessage::Ask { op, scan, .. } => {
-            let text = format!("{} in {} partitions", query(&scan.query), scan.partitions.len());
-            ("list", (*op, OpOwner::Sender), text)
+    match message {
+        CoverageMessage::Ask { scan, .. } => {
+            ("list", Vec::new(), format!("{} in {} partitions", query(&scan.query), scan.partitions.len()))
         }
-        CoverageMessage::Answer { op, result } => {
-            let text = result.as_ref().map_or_else(debug, |found| format!("{} entries", found.entries.len()));
-            ("listed", (*op, OpOwner::Receiver), text)
+        CoverageMessage::Answer { result: Ok(found), .. } => {
+            ("listed", Vec::new(), format!("{} entries", found.entries.len()))
         }
-    };
-    Summary { op: Some(op), ..Summary::new(kind, MessagePurpose::Replica, Vec::new(), text) }
+        CoverageMessage::Answer { result: Err(error), .. } => ("listed", Vec::new(), debug(error)),
+    }
 }
 
 fn readiness(ready: bool) -> &'static str {
     if ready { "" } else { ", takes no part yet" }
 }
 
-fn membership(kind: &'static str, text: String) -> Summary {
-    Summary::new(kind, MessagePurpose::Membership, Vec::new(), text)
-}
-
 fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
-    let (kind, key, op, text) = match message {
-        ReplicaMessage::Read { op, key } | ReplicaMessage::ReadDigest { op, key, .. } => {
-            ("read", Some(key), (*op, OpOwner::Sender), String::new())
+    match message {
+        ReplicaMessage::Read { key, .. } | ReplicaMessage::ReadDigest { key, .. } => {
+            ("read", vec![key.clone()], String::new())
         }
-        ReplicaMessage::ReadReply { op, result } => {
-            let text = result.as_ref().map_or_else(debug, |held| siblings(held, truth));
-            ("read-reply", None, (*op, OpOwner::Receiver), text)
+        ReplicaMessage::ReadReply { result: Ok(held), .. } => {
+            ("read-reply", Vec::new(), siblings(held, truth))
         }
-        ReplicaMessage::DigestReply { op, digest } => {
-            ("read-reply", None, (*op, OpOwner::Receiver), format!("the digest {:08x}", digest.0 >> 96))
+        ReplicaMessage::ReadReply { result: Err(error), .. } => ("read-reply", Vec::new(), debug(error)),
+        ReplicaMessage::DigestReply { digest, .. } => {
+            ("read-reply", Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
         }
-        ReplicaMessage::Write { op, key, siblings: state, owed, fence } => {
+        ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
             let owed = owed.map(|home| format!(", owed to {home}")).unwrap_or_default();
-            let text = format!("{}{owed}, behind fence {fence}", siblings(state, truth));
-            ("write", Some(key), (*op, OpOwner::Sender), text)
+            ("write", vec![key.clone()], format!("{}{owed}, behind fence {fence}", siblings(state, truth)))
         }
-        ReplicaMessage::Confirm { op, key, digest } => {
-            ("confirm", Some(key), (*op, OpOwner::Sender), format!("is it {:08x}?", digest.0 >> 96))
+        ReplicaMessage::Confirm { key, digest, .. } => {
+            ("confirm", vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))
         }
-        ReplicaMessage::WriteReply { op, result } => {
-            let text = result.as_ref().map_or_else(debug, |()| "held durably".into());
-            ("write-reply", None, (*op, OpOwner::Receiver), text)
+        ReplicaMessage::WriteReply { result: Ok(()), .. } | ReplicaMessage::Held { .. } => {
+            ("write-reply", Vec::new(), "held durably".into())
         }
-        ReplicaMessage::Held { op, .. } => {
-            ("write-reply", None, (*op, OpOwner::Receiver), "held durably".into())
-        }
-    };
-    let keys = key.into_iter().cloned().collect();
-    Summary { op: Some(op), ..Summary::new(kind, MessagePurpose::Replica, keys, text) }
+        ReplicaMessage::WriteReply { result: Err(error), .. } => ("write-reply", Vec::new(), debug(error)),
+    }
 }
 
 fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
-    let summary = |kind, op, owner, text| Summary {
-        op: Some((op, owner)),
-        ..Summary::new(kind, MessagePurpose::Forward, Vec::new(), text)
-    };
     match message {
-        ForwardMessage::Request { op, request, key, value: written, .. } => {
+        ForwardMessage::Request { request, key, value: written, .. } => {
             let write = truth.of_request(*request).map(|write| format!("{write}: ")).unwrap_or_default();
             let written = match written {
                 WriteContent::Value(written) => value(written, truth),
@@ -372,24 +334,15 @@ fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
                     datatype::operation(&mutation.op, mutation.context.as_ref())
                 }
             };
-            Summary {
-                keys: vec![key.clone()],
-                request: Some(*request),
-                ..summary("forward", *op, OpOwner::Sender, format!("{write}{written}"))
-            }
+            ("forward", vec![key.clone()], format!("{write}{written}"))
         }
-        ForwardMessage::Accepted { op } => summary("forward-accepted", *op, OpOwner::Receiver, String::new()),
-        ForwardMessage::Reply { op, result } => {
-            summary("forward-reply", *op, OpOwner::Receiver, response(result, truth).1)
-        }
+        ForwardMessage::Accepted { .. } => ("forward-accepted", Vec::new(), String::new()),
+        ForwardMessage::Reply { result, .. } => ("forward-reply", Vec::new(), response(result, truth).1),
     }
 }
 
 fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
-    let compares_trees =
-        matches!(message, AntiEntropyMessage::Compare { .. } | AntiEntropyMessage::Differ { .. });
-    let purpose = if compares_trees { MessagePurpose::Trees } else { MessagePurpose::AntiEntropy };
-    let (kind, keys, text) = match message {
+    match message {
         AntiEntropyMessage::Compare { partition, nodes, .. } => {
             ("compare", Vec::new(), format!("{} hashes of partition {}", nodes.len(), partition.0))
         }
@@ -401,18 +354,16 @@ fn anti_entropy(message: &AntiEntropyMessage) -> Summary {
             ("keys", keys.iter().map(|(key, _)| key.clone()).collect(), text)
         }
         AntiEntropyMessage::KeysDiffer { keys, .. } => ("keys-differ", keys.clone(), String::new()),
-    };
-    Summary::new(kind, purpose, keys, text)
+    }
 }
 
 fn reap(message: &ReapMessage) -> Summary {
     let names = |keys: &[(Key, Digest)]| keys.iter().map(|(key, _)| key.clone()).collect();
-    let (kind, keys, text) = match message {
+    match message {
         ReapMessage::Ask { keys, fence, .. } => ("reap-ask", names(keys), format!("behind fence {fence}")),
         ReapMessage::Agree { keys, fence, .. } => {
             ("reap-agree", keys.clone(), format!("behind fence {fence}"))
         }
         ReapMessage::Drop { keys } => ("reap-drop", names(keys), String::new()),
-    };
-    Summary::new(kind, MessagePurpose::Reap, keys, text)
+    }
 }

@@ -158,7 +158,14 @@ impl TraceMerger {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
         match input {
-            Input::Peer { from, message } => self.add_received(at_ns, node, *from, message),
+            Input::Peer { from, message } => {
+                let from = self.peer_index(*from);
+                let mut trace = self.ops.trace(message, &self.truth, from, node, at_ns);
+                if self.is_shown(at_ns, &trace.keys) {
+                    trace.outcome = MessageOutcome::Heard(at_ns);
+                    self.received.push((fingerprint(from, node, message), trace));
+                }
+            }
             Input::Client(request) => self.add_request(at_ns, node, request),
             Input::Storage(completion) => self.add_completion(at_ns, node, completion),
             Input::Admin(_) | Input::Coverage(_) | Input::Timeout => {
@@ -170,26 +177,14 @@ impl TraceMerger {
         }
     }
 
-    fn add_received(&mut self, at: u64, node: u32, from: NodeId, message: &Message) {
-        let summary = describe::summary(message, &self.truth);
-        let from = self.peer_index(from);
-        let keys = self.ops.keys(&summary, from, Some(node));
-        if self.is_shown(at, &keys) {
-            let trace = summary.trace(keys, (from, node), at, MessageOutcome::Heard(at));
-            self.received.push((fingerprint(from, node, message), trace));
-        }
-    }
-
     /// Adds an output that `node` returned at `at_ns`, by its own clock.
     pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
         match output {
             Output::Send { to, message } => {
-                let summary = describe::summary(message, &self.truth);
                 let to = self.peer_index(*to);
-                let keys = self.ops.keys(&summary, node, Some(to));
-                if self.is_shown(at_ns, &keys) {
-                    let trace = summary.trace(keys, (node, to), at_ns, MessageOutcome::UnderWay(None));
+                let trace = self.ops.trace(message, &self.truth, node, to, at_ns);
+                if self.is_shown(at_ns, &trace.keys) {
                     self.sent.push((fingerprint(node, to, message), trace));
                 }
             }
@@ -273,7 +268,10 @@ impl TraceMerger {
         let mut steps = self.steps;
         steps.iter_mut().for_each(|step| step.at_ns += shift(step.lane));
         for (index, message) in messages.iter().enumerate() {
-            steps.extend(steps_of(index, message));
+            steps.push(message.step(index, message.sent_ns, message.from, StepKind::Send));
+            if let MessageOutcome::Heard(at) = message.outcome {
+                steps.push(message.step(index, at, message.to, StepKind::Receive));
+            }
         }
         // A node receives a message before it acts on it, even if both have the same time.
         steps.sort_by_key(|step| (step.at_ns, step.what != StepKind::Receive));
@@ -324,9 +322,7 @@ impl TraceMerger {
     fn unique_pairs(&self) -> Vec<(usize, usize)> {
         let once = |list: &[(u64, MessageTrace)]| {
             let mut indexes: BTreeMap<u64, Option<usize>> = BTreeMap::new();
-            for (index, (fingerprint, _)) in
-                list.iter().enumerate().filter(|(_, (fingerprint, _))| *fingerprint != 0)
-            {
+            for (index, (fingerprint, _)) in list.iter().enumerate().filter(|(_, entry)| entry.0 != 0) {
                 indexes.entry(*fingerprint).and_modify(|index| *index = None).or_insert(Some(index));
             }
             indexes
@@ -374,10 +370,9 @@ impl TraceMerger {
     /// If several sent messages have the same fingerprint, a received one belongs to the last that was sent before it.
     /// A received message without a sent one is added as a message that was sent when it arrived.
     fn match_messages(&mut self, pairs: &[(usize, usize)]) {
-        let mut matched: BTreeSet<usize> = BTreeSet::new();
+        let matched: BTreeSet<usize> = pairs.iter().map(|(_, received)| *received).collect();
         for &(sent, received) in pairs {
             self.sent[sent].1.outcome = self.received[received].1.outcome;
-            matched.insert(received);
         }
         let mut open: BTreeMap<u64, VecDeque<usize>> = BTreeMap::new();
         let mut in_order: Vec<usize> = (0..self.sent.len()).collect();
@@ -434,21 +429,6 @@ fn fingerprint(from: u32, to: u32, message: &Message) -> u64 {
     let mut bytes = CanonicalBytes::default();
     (from, to, message).hash(&mut bytes);
     xxh3_64(bytes.as_slice()).max(1)
-}
-
-/// Returns the steps of a message: its sending, and its arrival if it was received.
-fn steps_of(index: usize, message: &MessageTrace) -> impl Iterator<Item = Step> {
-    let step = |at_ns, lane, what| Step {
-        message: Some(index),
-        keys: message.keys.clone(),
-        request: message.request,
-        ..Step::new(at_ns, lane, what)
-    };
-    let received = match message.outcome {
-        MessageOutcome::Heard(at) => Some(step(at, message.to, StepKind::Receive)),
-        _ => None,
-    };
-    [step(message.sent_ns, message.from, StepKind::Send)].into_iter().chain(received)
 }
 
 /// Returns a sample for each time at which a node reported its hints, with the last known numbers of all nodes.

@@ -161,6 +161,14 @@ pub(crate) struct MessageTrace {
     pub copy_of: Option<usize>,
 }
 
+impl MessageTrace {
+    /// Returns a step of this message, which has the index `index`, such as its sending or its arrival.
+    pub fn step(&self, index: usize, at_ns: u64, lane: Lane, what: StepKind) -> Step {
+        let (message, keys, request) = (Some(index), self.keys.clone(), self.request);
+        Step { message, keys, request, ..Step::new(at_ns, lane, what) }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MessageOutcome {
     /// The message will arrive at this time. `None`: the time is not known yet, for example for a response to a client.
