@@ -124,8 +124,7 @@ impl<'a> ClusterSnapshot<'a> {
         let places = self.truth.of_siblings(state).filter_map(|write| self.truth.place(write));
         places.for_each(|place| own.insert(place));
         let mut superseded = WriteSet::default();
-        let known = self.truth.known_to(self.truth.of_siblings(state));
-        known.without(&own).for_each(|place| superseded.insert(place));
+        self.truth.known_in(state).without(&own).for_each(|place| superseded.insert(place));
         superseded
     }
 

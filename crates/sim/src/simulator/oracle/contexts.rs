@@ -47,7 +47,7 @@ impl ContextOracle {
     ) {
         let Some(key) = self.calls.remove(&call) else { return };
         let Some(answer) = answer else { return };
-        if let Some((dot, write)) = self.find_unknown_write(snapshot, &key, answer) {
+        if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
             findings.add(Promise::ContextTruth, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
@@ -61,14 +61,9 @@ impl ContextOracle {
 
     /// Finds a write that the context covers, although the response contains neither the write nor a version that
     /// superseded it.
-    fn find_unknown_write(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        key: &Key,
-        answer: &Answer,
-    ) -> Option<(Dot, WriteId)> {
+    fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
-        let known = snapshot.truth.known_to(snapshot.truth.of_siblings(&answer.siblings));
+        let known = truth.known_in(&answer.siblings);
         answer.context().0.entries().iter().find_map(|covered| {
             let of_actor = writes.get(&covered.actor)?.iter();
             let mut within = of_actor.filter(|(counter, ..)| *counter <= covered.counter);

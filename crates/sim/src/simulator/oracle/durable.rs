@@ -15,10 +15,8 @@ use crate::simulator::workload::Truth;
 /// those in its past and those in the clock of its data type. Pasts are pruned, so the ground truth counts too.
 pub fn covers(truth: &Truth, held: &Siblings, state: &Siblings) -> bool {
     let has = |dot| has_seen(held, dot);
-    let knows = |version| {
-        let place = truth.of_version(version).and_then(|write| truth.place(write));
-        place.is_some_and(|place| truth.known_to(truth.of_siblings(held)).contains(place))
-    };
+    let knows =
+        |version| truth.of_version(version).is_some_and(|id| truth.is_among(id, &truth.known_in(held)));
     held.is_same_set(state) || state.versions().iter().all(|version| has(version.dot) || knows(version))
 }
 

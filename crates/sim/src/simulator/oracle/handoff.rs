@@ -18,10 +18,10 @@ use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Siblings;
 
-use super::durable::{Claim, covers};
+use super::durable::Claim;
 use super::losses::Losses;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
-use crate::simulator::workload::WriteSet;
+use crate::simulator::workload::{Truth, WriteSet};
 
 /// A home may have acknowledged the dropped record up to this long ago.
 const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
@@ -97,11 +97,9 @@ impl HandoffOracle {
         let serves = |at| snapshot.status(at).is_some_and(|status| status.serves());
         let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
         for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
-            let older = snapshot.truth.of_siblings(held).find(|write| {
-                let place = snapshot.truth.place(*write);
-                place.is_some_and(|place| superseded.contains(place)) && !may_return(*write)
-            });
-            if let Some(older) = older {
+            let is_older =
+                |write: &WriteId| snapshot.truth.is_among(*write, &superseded) && !may_return(*write);
+            if let Some(older) = snapshot.truth.of_siblings(held).find(is_older) {
                 findings.add(Promise::HandoffSafe, || {
                     removal.describe(snapshot, &format!("{at} still holds {older}, which it superseded"))
                 });
@@ -116,11 +114,10 @@ impl HandoffOracle {
         for process in snapshot.processes.iter().filter(|process| process.exists) {
             // A dropped record stays durable until the drop is synced, so only disks that still show the record count.
             if !process.disk.read(removal.key).is_empty() {
-                let durable = process.disk.durable(removal.key);
-                kept.join(&snapshot.truth.known_to(snapshot.truth.of_siblings(durable)));
+                kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
-        if let Some(write) = find_last_copy(snapshot, removal.state, acked, &kept) {
+        if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
             findings.add(Promise::HandoffSafe, || {
                 removal.describe(snapshot, &format!("it was the last durable copy of {write}"))
             });
@@ -130,33 +127,23 @@ impl HandoffOracle {
 
 /// Returns a home without the record, unless all homes of one ring version hold it. `homes` lists them by version.
 fn find_missing_home(homes: &[Vec<NodeId>], holds: impl Fn(NodeId) -> bool) -> Option<NodeId> {
-    let find_missing_home = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
-    if homes.iter().any(|homes| find_missing_home(homes).is_none()) {
-        None
-    } else {
-        homes.last().and_then(find_missing_home)
-    }
+    let missing = |homes: &Vec<NodeId>| homes.iter().copied().find(|home| !holds(*home));
+    if homes.iter().any(|homes| missing(homes).is_none()) { None } else { homes.last().and_then(missing) }
 }
 
 /// Finds a write in `state` that no other disk keeps, and that is acknowledged or has seen an acknowledged write.
-fn find_last_copy(
-    snapshot: &ClusterSnapshot<'_>,
-    state: &Siblings,
-    acked: &WriteSet,
-    kept: &WriteSet,
-) -> Option<WriteId> {
-    snapshot.truth.of_siblings(state).find(|write| {
-        let known = snapshot.truth.known_to([*write].into_iter());
+fn find_last_copy(truth: &Truth, state: &Siblings, acked: &WriteSet, kept: &WriteSet) -> Option<WriteId> {
+    truth.of_siblings(state).find(|write| {
+        let known = truth.known_to([*write].into_iter());
         let is_acked = known.without(acked).count() < known.without(&WriteSet::default()).count();
-        is_acked && snapshot.truth.place(*write).is_some_and(|place| !kept.contains(place))
+        is_acked && !truth.is_among(*write, kept)
     })
 }
 
 fn holds_record(snapshot: &ClusterSnapshot<'_>, losses: &Losses, removal: Removal<'_>, home: NodeId) -> bool {
     let Removal { key, state, .. } = removal;
     let since_ns = snapshot.at_ns.saturating_sub(ACKNOWLEDGED_WITHIN_NS);
-    covers(snapshot.truth, snapshot.disk(home).durable(key), state)
-        || Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
+    Claim { node: home, key, state, since_ns }.holds(snapshot, losses)
 }
 
 impl Removal<'_> {
@@ -203,7 +190,7 @@ mod tests {
             places
         };
         let find_last_copy = |acked: &[WriteId], kept: &[WriteId]| {
-            find_last_copy(&snapshot, &state, &places(acked), &places(kept))
+            find_last_copy(snapshot.truth, &state, &places(acked), &places(kept))
         };
         assert_eq!(find_last_copy(&[first], &[first]), Some(second), "it carries the acknowledged one");
         assert_eq!(find_last_copy(&[second], &[first, second]), None);

@@ -80,10 +80,7 @@ impl HintsSufficeOracle {
 
     /// Finishes the puts from before `until_ns`. Homes must hold a write if its coordinator has worked all the time.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
-        let is_over = |put: &AckedPut| put.acknowledged_ns < until_ns;
-        while self.running.front().is_some_and(is_over)
-            && let Some(put) = self.running.pop_front()
-        {
+        while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = &snapshot.processes[put.coordinator.0 as usize - 1];
             if coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns) {
                 self.required.push(put);
@@ -105,12 +102,11 @@ impl HintsSufficeOracle {
         }
         for AckedPut { acknowledged_ns, coordinator, key, write, .. } in &self.required {
             let Some(place) = snapshot.truth.place(*write) else { continue };
-            let is_reaped =
-                reaped_tombstones.optional_writes(key).is_some_and(|optional| optional.contains(place));
+            let is_reaped = reaped_tombstones.is_optional(snapshot.truth, key, *write);
             let lacks = |home: &&NodeId| {
                 let held = snapshot.disk(**home).read(key);
                 !is_reaped
-                    && !snapshot.truth.known_to(snapshot.truth.of_siblings(held)).contains(place)
+                    && !snapshot.truth.known_in(held).contains(place)
                     && !self.refused_hints.contains(&(**home, key.clone()))
             };
             if let Some(home) = ring.preference_list(key.token(), snapshot.n).homes().iter().find(lacks) {

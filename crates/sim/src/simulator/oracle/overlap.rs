@@ -23,7 +23,7 @@ use cartwheel_core::{Answer, Key};
 use super::reaped_tombstones::ReapedTombstones;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::lookup::Lookup;
-use crate::simulator::workload::WriteSet;
+use crate::simulator::workload::{Truth, WriteSet};
 
 #[derive(Debug, Default)]
 pub struct OverlapOracle {
@@ -110,9 +110,8 @@ impl OverlapOracle {
         let partition = now.partition(get.key.token());
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
         let homes = count(&get.ring).min(count(now));
-        let mut shown = snapshot.truth.known_to(snapshot.truth.of_siblings(&answer.siblings));
-        reaped_tombstones.optional_writes(&get.key).into_iter().for_each(|optional| shown.join(optional));
-        let Some(write) = get.acked.find_missing(snapshot, &shown, homes) else { return };
+        let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
+        let Some(write) = get.acked.find_missing(snapshot.truth, &shown, homes) else { return };
         findings.add(Promise::Overlap, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
@@ -187,15 +186,10 @@ impl OverlapOracle {
 }
 
 impl AckedWrites {
-    fn find_missing(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        shown: &WriteSet,
-        homes: usize,
-    ) -> Option<WriteId> {
+    fn find_missing(&self, truth: &Truth, shown: &WriteSet, homes: usize) -> Option<WriteId> {
         let met = self.by_homes.iter().enumerate().filter(|(acked, _)| acked + homes > usize::from(self.n));
         let place = met.into_iter().find_map(|(_, writes)| writes.without(shown).next())?;
-        snapshot.truth.write_at(self.example?, place)
+        truth.write_at(self.example?, place)
     }
 }
 
@@ -262,7 +256,7 @@ mod tests {
         let find_missing = |shown: &[WriteId], homes| {
             let mut places = WriteSet::default();
             shown.iter().for_each(|write| places.insert(place(*write)));
-            acked.find_missing(&snapshot, &places, homes)
+            acked.find_missing(snapshot.truth, &places, homes)
         };
         assert_eq!(find_missing(&[first], 2), Some(second));
         assert_eq!(find_missing(&[first], 1), None, "2 + 1 homes of 3 need not meet");

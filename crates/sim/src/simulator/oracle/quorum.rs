@@ -196,10 +196,8 @@ impl QuorumOracle {
         let has_acknowledged = |by| replica_requests.has_acknowledged(at_ns, node, by, &key, state);
         let homes = snapshot.first_homes(&key, needs.n);
         // A node repeats its first response to a repeated request, even after the write was deleted and reaped.
-        let place = snapshot.truth.of_request(request).and_then(|write| snapshot.truth.place(write));
-        let is_reaped = place.is_some_and(|place| {
-            reaped_tombstones.optional_writes(&key).is_some_and(|optional| optional.contains(place))
-        });
+        let write = snapshot.truth.of_request(request);
+        let is_reaped = write.is_some_and(|write| reaped_tombstones.is_optional(snapshot.truth, &key, write));
         let problem = find_quorum_problem(needs, &homes, &answer.by)
             .or_else(|| find_missing_write(snapshot.truth, request, dot, state))
             .or_else(|| {
@@ -293,10 +291,9 @@ fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> O
 
 /// Describes the problem if the state in a response neither contains the write nor has seen it.
 fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Siblings) -> Option<String> {
-    let has = has_seen(state, dot);
-    let place = truth.of_request(request).and_then(|write| truth.place(write));
-    let knows = || place.is_some_and(|place| truth.known_to(truth.of_siblings(state)).contains(place));
-    (!has && !knows()).then(|| "the response has neither this write nor a later one".into())
+    let knows =
+        || truth.of_request(request).is_some_and(|write| truth.is_among(write, &truth.known_in(state)));
+    (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
 fn find_get_problem(truth: &Truth, get: &PendingGet, homes: &[NodeId], answer: &Answer) -> Option<String> {

@@ -33,25 +33,30 @@ struct KeyTombstones {
 impl ReapedTombstones {
     pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings) {
         let known = self.keys.entry(key.clone()).or_default();
-        known.optional_writes.join(&snapshot.truth.known_to(snapshot.truth.of_siblings(tombstone)));
+        known.optional_writes.join(&snapshot.truth.known_in(tombstone));
         if !known.partly_reaped.contains(tombstone) {
             known.partly_reaped.push(tombstone.clone());
         }
     }
 
-    /// Returns the writes of `key` that gets need not return any more.
-    pub fn optional_writes(&self, key: &Key) -> Option<&WriteSet> {
-        self.keys.get(key).map(|known| &known.optional_writes)
+    /// Returns the writes that a get of `key` accounts for if it returns `state`: those that the state knows, and those
+    /// that gets need not return any more.
+    pub fn shown_by(&self, truth: &Truth, key: &Key, state: &Siblings) -> WriteSet {
+        let mut shown = truth.known_in(state);
+        if let Some(known) = self.keys.get(key) {
+            shown.join(&known.optional_writes);
+        }
+        shown
+    }
+
+    /// Returns whether gets need not return `write` any more.
+    pub fn is_optional(&self, truth: &Truth, key: &Key, write: WriteId) -> bool {
+        self.keys.get(key).is_some_and(|known| truth.is_among(write, &known.optional_writes))
     }
 
     /// Returns whether gets need not return any version of `state`.
     pub fn are_optional(&self, truth: &Truth, key: &Key, state: &Siblings) -> bool {
-        let is_optional = |write| {
-            truth
-                .place(write)
-                .is_some_and(|place| self.optional_writes(key).is_some_and(|all| all.contains(place)))
-        };
-        truth.of_siblings(state).all(is_optional)
+        truth.of_siblings(state).all(|write| self.is_optional(truth, key, write))
     }
 
     /// Checks an update of the disk of `node`, which receives `incoming`, and then holds `after`.
@@ -66,14 +71,13 @@ impl ReapedTombstones {
     ) {
         let Some(known) = self.keys.get_mut(key) else { return };
         if !known.partly_reaped.is_empty() {
-            known.update_reaped(
-                snapshot,
-                &snapshot.copies(key).map(|(_, held)| held.clone()).collect::<Vec<_>>(),
-            );
+            let disks: Vec<Siblings> = snapshot.copies(key).map(|(_, held)| held.clone()).collect();
+            known.update_reaped(snapshot, &disks);
         }
-        let found =
-            [incoming, after].into_iter().find_map(|state| known.find_returned(snapshot, state, &may_return));
-        if let Some(write) = found {
+        let truth = snapshot.truth;
+        let mut writes = truth.of_siblings(incoming).chain(truth.of_siblings(after));
+        let returned = writes.find(|write| truth.is_among(*write, &known.superseded) && !may_return(*write));
+        if let Some(write) = returned {
             findings.add(Promise::NoResurrect, || {
                 format!(
                     "{write} of {key} came to {node} at {}: it had been deleted, and the tombstone was reaped by everybody",
@@ -87,28 +91,13 @@ impl ReapedTombstones {
 impl KeyTombstones {
     /// Finds the tombstones that all nodes have reaped: no disk holds them, or a version that has seen them.
     fn update_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, disks: &[Siblings]) {
-        let held = snapshot.truth.known_to(disks.iter().flat_map(|held| snapshot.truth.of_siblings(held)));
-        let is_held = |tombstone: &Siblings| {
-            let places =
-                snapshot.truth.of_siblings(tombstone).filter_map(|write| snapshot.truth.place(write));
-            places.into_iter().any(|place| held.contains(place))
-        };
-        let (partly_reaped, reaped) = std::mem::take(&mut self.partly_reaped).into_iter().partition(is_held);
-        self.partly_reaped = partly_reaped;
-        let reaped: Vec<Siblings> = reaped;
-        reaped.iter().for_each(|tombstone| self.superseded.join(&snapshot.superseded_by(tombstone)));
-    }
-
-    fn find_returned(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        state: &Siblings,
-        may_return: impl Fn(WriteId) -> bool,
-    ) -> Option<WriteId> {
-        snapshot.truth.of_siblings(state).find(|write| {
-            snapshot.truth.place(*write).is_some_and(|place| self.superseded.contains(place))
-                && !may_return(*write)
-        })
+        let truth = snapshot.truth;
+        let held = truth.known_to(disks.iter().flat_map(|held| truth.of_siblings(held)));
+        let is_gone =
+            |state: &mut Siblings| !truth.of_siblings(state).any(|write| truth.is_among(write, &held));
+        for tombstone in self.partly_reaped.extract_if(.., is_gone) {
+            self.superseded.join(&snapshot.superseded_by(&tombstone));
+        }
     }
 }
 

@@ -84,12 +84,16 @@ impl RegularOracle {
     ) {
         let Some(get) = self.gets.remove(&(node, call)) else { return };
         let Some(answer) = answer else { return };
-        let mut shown = snapshot.truth.known_to(snapshot.truth.of_siblings(&answer.siblings));
-        reaped_tombstones.optional_writes(&get.key).into_iter().for_each(|optional| shown.join(optional));
+        let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
         let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
-        let Some((write, home)) = get.find_missing(snapshot, &shown, has_answered) else { return };
+        // Find a write that the get should have returned, and the home that had acknowledged it.
+        let missing = get.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
+            let place = acked.writes.without(&shown).next()?;
+            Some((snapshot.truth.write_at(acked.example?, place)?, home))
+        });
+        let Some((write, home)) = missing else { return };
         findings.add(Promise::Regular, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
@@ -102,37 +106,20 @@ impl RegularOracle {
 
     /// `node` no longer has its copy of `key`, or of any key. Its earlier acknowledgements do not count any more.
     pub fn on_copy_lost(&mut self, node: NodeId, key: Option<&Key>) {
+        let forget = |acked: &mut Vec<(NodeId, _)>| acked.retain(|(home, _)| *home != node);
         match key {
-            Some(key) => {
-                let of_key = self.acked.get_mut(key);
-                of_key.into_iter().for_each(|acked| acked.retain(|(home, _)| *home != node));
-            }
-            None => self.acked.change_each(|acked| acked.retain(|(home, _)| *home != node)),
+            Some(key) => self.acked.get_mut(key).into_iter().for_each(forget),
+            None => self.acked.change_each(forget),
         }
         self.gets.change_each(|get| {
             if key.is_none_or(|key| *key == get.key) {
-                get.acked.retain(|(home, _)| *home != node);
+                forget(&mut get.acked);
             }
         });
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
         self.gets.retain(|(at, _), _| *at != node);
-    }
-}
-
-impl PendingGet {
-    /// Returns a write that the get should have returned, and the home that had acknowledged it.
-    fn find_missing(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        shown: &WriteSet,
-        has_answered: impl Fn(&NodeId) -> bool,
-    ) -> Option<(WriteId, NodeId)> {
-        self.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
-            let place = acked.writes.without(shown).next()?;
-            Some((snapshot.truth.write_at(acked.example?, place)?, *home))
-        })
     }
 }
 

@@ -53,8 +53,7 @@ impl StaleReads {
         reaped_tombstones: &ReapedTombstones,
     ) {
         let (Some((key, acked)), Some(answer)) = (self.gets.remove(&call), answer) else { return };
-        let mut shown = truth.known_to(truth.of_siblings(&answer.siblings));
-        reaped_tombstones.optional_writes(&key).into_iter().for_each(|optional| shown.join(optional));
+        let shown = reaped_tombstones.shown_by(truth, &key, &answer.siblings);
         self.count += u64::from(!acked.is_within(&shown));
     }
 

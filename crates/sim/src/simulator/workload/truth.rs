@@ -227,6 +227,16 @@ impl Truth {
         known
     }
 
+    /// Returns the writes that made `state`, and everything that their clients had seen.
+    pub(crate) fn known_in(&self, state: &Siblings) -> WriteSet {
+        self.known_to(self.of_siblings(state))
+    }
+
+    /// Returns whether `writes` contains `write`, which must have the same key.
+    pub(crate) fn is_among(&self, write: WriteId, writes: &WriteSet) -> bool {
+        self.place(write).is_some_and(|place| writes.contains(place))
+    }
+
     fn get(&self, id: WriteId) -> Option<&WriteRecord> {
         self.writes.get(Self::index(id)?)
     }
