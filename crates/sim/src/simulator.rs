@@ -33,7 +33,7 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cartwheel_check::{Copies, Copy, Outcome, check_history};
+use cartwheel_check::{Copies, Copy, Outcome};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
@@ -641,22 +641,18 @@ impl<'a> Simulator<'a> {
     fn report(mut self) -> Report {
         let (gets, puts) = self.clients.requests();
         let history = &*self.oracle.with_known_outcomes(self.clients.history());
-        let truth = self.clients.truth();
-        let copies = self.copies();
-        let mut verdict = self
-            .oracle
-            .with_explanations(truth, |explanations| check_history(history, &copies, explanations));
-        let replacement = |lost| self.oracle.replacement(lost);
+        let mut verdict = self.oracle.check_history(self.clients.truth(), history, &self.copies());
+        let replacement = |lost| self.oracle.version_drops.replacement(lost);
         self.clients.remove_overwritten(self.scenario, &mut verdict.lost, replacement);
         let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
         for (counter, count) in [
             (Counter::MessagesLost, self.network.lost),
             (Counter::MessagesDuplicated, self.network.duplicated),
             (Counter::MessagesDelayed, self.network.delayed),
-            (Counter::RequestsDoneTwice, self.oracle.requests_done_twice()),
+            (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
             (Counter::FalseSiblingsExplained, verdict.explained),
             (Counter::Deletes, deletes.count() as u64),
-            (Counter::StaleReads, self.oracle.stale_reads()),
+            (Counter::StaleReads, self.oracle.stale_reads.count),
         ] {
             if count > 0 {
                 self.counters.insert(counter, count);

@@ -35,7 +35,7 @@ mod version_drops;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use cartwheel_check::{Explanations, History, Operation, Outcome, Verdict, WriteId};
+use cartwheel_check::{Copies, Explanations, History, Operation, Outcome, Verdict, WriteId, check_history};
 use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
@@ -44,7 +44,7 @@ use cartwheel_core::replica::{AfterLastHint, Change, Update, Write, WriteContent
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::{Policy, Siblings, Version};
-use cartwheel_core::{ClientOp, ClientReply, Event, Input, Key, Output};
+use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
 
 pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
 pub use dots::NodeStart;
@@ -63,7 +63,7 @@ use self::no_undo::UndoOracle;
 use self::once_per_request::OncePerRequestOracle;
 use self::overlap::OverlapOracle;
 use self::placement::PlacementOracle;
-use self::quorum::{AckedPut, NodeKnowledge, QuorumNeeds, QuorumOracle};
+use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
 use self::recovery::RecoveryOracle;
 use self::regular_reads::RegularOracle;
 use self::ring_converge::RingConvergeOracle;
@@ -83,12 +83,12 @@ const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
 pub(crate) struct Oracle {
     findings: Findings,
     dots: DotOracle,
-    once_per_request: OncePerRequestOracle,
-    version_drops: VersionDrops,
+    pub once_per_request: OncePerRequestOracle,
+    pub version_drops: VersionDrops,
     known: NodeKnowledge,
     quorums: QuorumOracle,
     regular_reads: RegularOracle,
-    stale_reads: StaleReads,
+    pub stale_reads: StaleReads,
     overlap: OverlapOracle,
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
@@ -130,12 +130,10 @@ impl Oracle {
         if undo.is_some() {
             findings.add_promise(Promise::NoUndo);
         }
+        let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
             findings,
-            dots: DotOracle::new(matches!(
-                scenario.flaw,
-                Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock)
-            )),
+            dots: DotOracle::new(ignores_owners),
             quorums: QuorumOracle::new(cluster.r.0, cluster.w.0),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(cluster.converges()),
@@ -303,13 +301,11 @@ impl Oracle {
                     && let Some(request) = self.known.replica_requests.get(*to, op)
                     && let Some(state) = &request.state
                 {
-                    let claim = Claim { node, key: &request.key, state, since_ns: request.at_ns };
-                    let known = &self.known;
-                    let was_reaped = || {
-                        known.losses.is_dropped_since(request.at_ns, node, &request.key)
-                            && known.reaped_tombstones.are_optional(snapshot.truth, &request.key, state)
-                    };
-                    let holds = claim.holds(snapshot, &known.losses) || was_reaped();
+                    let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
+                    let claim = Claim { node, key, state, since_ns };
+                    let holds = claim.holds(snapshot, &known.losses)
+                        || (known.losses.is_dropped_since(since_ns, node, key)
+                            && known.reaped_tombstones.are_optional(snapshot.truth, key, state));
                     durable::check_acknowledgement(snapshot.at_ns, *to, claim, holds, &mut self.findings);
                 }
                 if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
@@ -319,8 +315,23 @@ impl Oracle {
                     self.recovery.on_empty_reply(snapshot, node, *to, &request.key, &mut self.findings);
                 }
             }
-            Output::Send { to, message: Message::Forward(message) } => {
-                self.on_forward_message(snapshot, node, *to, message);
+            Output::Send {
+                to,
+                message: Message::Forward(ForwardMessage::Request { op, request, key, needs, .. }),
+            } => {
+                let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
+                let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
+                self.once_per_request.on_forward(node, *to, *request);
+                let put = PendingPut { at_ns: snapshot.at_ns, request: *request, key: key.clone(), needs };
+                self.quorums.on_forward(node, *op, put);
+            }
+            Output::Send {
+                to,
+                message: Message::Forward(ForwardMessage::Reply { op, result: Ok(answer) }),
+            } => {
+                if let Some(put) = self.quorums.forwarded_put(*to, *op) {
+                    self.on_put_acknowledged(snapshot, node, put, answer);
+                }
             }
             Output::Storage(request) => {
                 if let StorageOp::Read { key } = &request.op
@@ -351,11 +362,8 @@ impl Oracle {
 
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
         let (call, answer) = ((node, reply.call), reply.result.as_ref().ok());
-        if let Some(put) =
-            self.quorums.on_put_response(snapshot, &self.known, call, answer, &mut self.findings)
-            && let Some(answer) = answer
-        {
-            self.on_put_acknowledged(snapshot, node, &put, &answer.by);
+        if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
+            self.on_put_acknowledged(snapshot, node, put, answer);
         }
         let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);
         self.quorums.on_get_response(snapshot, call, answer, findings);
@@ -365,39 +373,16 @@ impl Oracle {
         self.contexts.on_response(snapshot, call, answer, findings);
     }
 
-    fn on_forward_message(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        to: NodeId,
-        message: &ForwardMessage,
-    ) {
-        match message {
-            ForwardMessage::Request { op, request, key, needs, .. } => {
-                let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
-                let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
-                self.once_per_request.on_forward(node, to, *request);
-                self.quorums.on_forward(snapshot.at_ns, (node, *op), *request, key, needs);
-            }
-            ForwardMessage::Reply { op, result: Ok(answer) } => {
-                let (forwarder, known, findings) = ((to, *op), &self.known, &mut self.findings);
-                let put = self.quorums.on_forward_reply(snapshot, known, node, forwarder, answer, findings);
-                if let Some(put) = put {
-                    self.on_put_acknowledged(snapshot, node, &put, &answer.by);
-                }
-            }
-            ForwardMessage::Accepted { .. } | ForwardMessage::Reply { .. } => {}
-        }
-    }
-
     fn on_put_acknowledged(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
-        put: &AckedPut,
-        by: &[NodeId],
+        put: PendingPut,
+        answer: &Answer,
     ) {
-        let AckedPut { key, request, since_ns } = put;
+        let put = self.quorums.check_put(snapshot, &self.known, node, put, answer, &mut self.findings);
+        let Some(PendingPut { at_ns: since_ns, request, key, .. }) = &put else { return };
+        let by = &answer.by[..];
         let Some(write) = snapshot.truth.of_request(*request) else { return };
         // A copy does not count if a fault has destroyed it since its node acknowledged the write.
         let still_holds = |node: &&NodeId| !self.known.losses.is_lost_since(*since_ns, **node, key);
@@ -549,11 +534,6 @@ impl Oracle {
         true
     }
 
-    /// All clients have stopped. From now on, the simulator reads keys itself.
-    pub fn on_clients_done(&mut self) {
-        self.stale_reads.on_clients_done();
-    }
-
     /// All nodes are up, no request is under way, and no hint is left.
     pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
         self.hints_suffice.on_drained(snapshot, ring, &self.known.reaped_tombstones, &mut self.findings);
@@ -581,24 +561,11 @@ impl Oracle {
         Cow::Owned(known)
     }
 
-    /// Runs `check` with the explanations that it needs for its findings.
-    pub fn with_explanations<T>(&self, truth: &Truth, check: impl FnOnce(&Explanations<'_>) -> T) -> T {
+    /// Checks the history of the clients, with the explanations that the oracles have for its findings.
+    pub fn check_history(&self, truth: &Truth, history: &History, copies: &Copies) -> Verdict {
         let cause = |lost| self.version_drops.explain(lost);
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings, truth);
-        check(&Explanations { cause: &cause, may_return: &may_return })
-    }
-
-    /// Returns the write for which the nodes dropped `lost`, and the time, if they did.
-    pub fn replacement(&self, lost: WriteId) -> Option<(WriteId, u64)> {
-        self.version_drops.replacement(lost)
-    }
-
-    pub fn stale_reads(&self) -> u64 {
-        self.stale_reads.count()
-    }
-
-    pub fn requests_done_twice(&self) -> u64 {
-        self.once_per_request.done_twice_count()
+        check_history(history, copies, &Explanations { cause: &cause, may_return: &may_return })
     }
 
     /// Checks the final state of the run. It returns all violations, including those from `verdict`.

@@ -58,7 +58,7 @@ impl Simulator<'_> {
         let checks = (rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1);
         self.read_keys((self.clients.keys().len() as u64).div_ceil(checks));
         let began_ns = self.rest.began_ns.unwrap_or(self.now);
-        if self.now >= self.oracle.rest.last_work_ns() + rest_ns {
+        if self.now >= self.oracle.rest.last_work_ns + rest_ns {
             self.converged = true;
         } else if self.now > began_ns + rest_ns + ACTIVITY_NS_MAX {
             self.oracle.on_rest_timeout(self.now);
@@ -68,7 +68,7 @@ impl Simulator<'_> {
 
     /// Reads the next `count` keys. Each key is always read through the same node, as by a client that knows only one node.
     pub(super) fn read_keys(&mut self, count: u64) {
-        self.oracle.on_clients_done();
+        self.oracle.stale_reads.are_clients_done = true;
         let nodes = self.serving_nodes();
         for _ in 0..count {
             let at = self.rest.reads as usize % self.clients.keys().len();

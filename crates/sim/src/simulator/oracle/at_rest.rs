@@ -14,7 +14,8 @@ use super::{Findings, Promise, seconds};
 #[derive(Debug, Default)]
 pub struct RestOracle {
     converged_ns: Option<u64>,
-    last_work_ns: u64,
+    /// The time of the latest work, or the time at which the cluster converged if there was none.
+    pub last_work_ns: u64,
     count: u64,
     last: String,
 }
@@ -25,19 +26,13 @@ impl RestOracle {
     }
 
     pub fn on_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
-        if self.converged_ns.is_none() {
-            return;
-        }
-        if let Some(work) = describe_work(output) {
+        if self.converged_ns.is_some()
+            && let Some(work) = describe_work(output)
+        {
             self.count += 1;
             self.last_work_ns = at_ns;
             self.last = format!("{node} {work} at {}", seconds(at_ns));
         }
-    }
-
-    /// Returns the time of the latest work, or the time at which the cluster converged if there was none.
-    pub fn last_work_ns(&self) -> u64 {
-        self.last_work_ns
     }
 
     /// The time limit has passed, and nodes are still working.
@@ -92,12 +87,12 @@ mod tests {
         let (mut oracle, mut findings) = (RestOracle::default(), Findings::new(Policy::KeepSiblings));
         let repair = Output::Event(Event::ReadRepair { key: key(), node: NodeId(2) });
         oracle.on_output(1_000_000, NodeId(1), &repair);
-        assert_eq!(oracle.last_work_ns(), 0, "it is still converging");
+        assert_eq!(oracle.last_work_ns, 0, "it is still converging");
         oracle.on_converged(2_000_000);
         oracle.on_output(3_000_000, NodeId(1), &Output::Event(Event::Alive { node: NodeId(2) }));
-        assert_eq!(oracle.last_work_ns(), 2_000_000);
+        assert_eq!(oracle.last_work_ns, 2_000_000);
         oracle.on_output(4_000_000, NodeId(1), &repair);
-        assert_eq!(oracle.last_work_ns(), 4_000_000);
+        assert_eq!(oracle.last_work_ns, 4_000_000);
         oracle.on_timeout(9_000_000, &mut findings);
         assert_eq!(
             findings.examples(Promise::AtRest),

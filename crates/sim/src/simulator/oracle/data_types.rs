@@ -16,7 +16,7 @@ use cartwheel_core::Key;
 use cartwheel_core::datatype::{DataType, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Context, Dot, Policy, Siblings};
+use cartwheel_core::version::{Dot, Policy, Siblings};
 
 use super::{ClusterSnapshot, Findings, Promise};
 use crate::simulator::workload::changes::{
@@ -48,16 +48,15 @@ impl DataTypeOracle {
         for (at, key) in keys {
             let of_key: Vec<&Change> =
                 changes.iter().filter(|change| change.0.key == at).map(|change| &change.0).collect();
-            let homes = ring.preference_list(key.token(), snapshot.n).homes().to_vec();
+            let homes = ring.preference_list(key.token(), snapshot.n);
             let mut broken = |what: String| findings.add(Promise::Merged, || format!("at the end {what}"));
-            let held: Vec<Siblings> =
-                homes.iter().map(|home| snapshot.disk(*home).read(key).clone()).collect();
-            let values: Vec<_> = held.iter().map(MergedValue::of_any).collect();
+            let held = homes.homes().iter().map(|home| snapshot.disk(*home).read(key));
+            let values: Vec<_> = held.clone().map(MergedValue::of_any).collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 broken(format!("the homes of {key} hold different values"));
             }
             let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
-            let Some(value) = MergedValue::of_any(&held.iter().fold(Siblings::default(), merge)) else {
+            let Some(value) = MergedValue::of_any(&held.fold(Siblings::default(), merge)) else {
                 if of_key.iter().any(|change| change.is_acked && adds_something(&change.op)) {
                     broken(format!("no home of {key} has a value, although changes were acknowledged"));
                 }
@@ -89,12 +88,9 @@ impl DataTypeOracle {
             }
         }
         for ((path, element), added) in &adds {
-            let is_same_element = |of: &Path, what: &Option<Bytes>| {
-                of == path && what.as_ref().is_none_or(|what| what == element)
-            };
             let removed: Vec<&Change> = removes
                 .iter()
-                .filter(|(of, what, _)| is_same_element(of, what))
+                .filter(|(of, what, _)| of == path && what.as_ref().is_none_or(|what| what == element))
                 .map(|(_, _, change)| *change)
                 .collect();
             let is_present = contains_element(value, path, element);
@@ -128,17 +124,12 @@ impl DataTypeOracle {
     }
 
     fn must_be_present(&self, added: &[&Change], removed: &[&Change]) -> bool {
-        let is_unseen = |add: &&&Change| {
-            let has_seen =
-                |remove: &&Change| self.dots(add).any(|dot| has_seen(remove.context.as_ref(), dot));
-            add.is_acked && !removed.iter().any(has_seen)
-        };
-        added.iter().any(|add| is_unseen(&add))
+        let is_seen = |dot: Dot| removed.iter().any(|remove| has_seen(remove, dot));
+        added.iter().any(|add| add.is_acked && !self.dots(add).any(is_seen))
     }
 
     fn must_be_absent(&self, added: &[&Change], removed: &[&Change]) -> bool {
-        let is_seen =
-            |dot: Dot| removed.iter().any(|remove| remove.is_acked && has_seen(remove.context.as_ref(), dot));
+        let is_seen = |dot: Dot| removed.iter().any(|remove| remove.is_acked && has_seen(remove, dot));
         added.iter().flat_map(|add| self.dots(add)).all(is_seen)
     }
 }
@@ -147,8 +138,8 @@ fn adds_something(op: &Op) -> bool {
     !matches!(effect(op), None | Some(Effect::Remove(..)))
 }
 
-fn has_seen(context: Option<&Context>, dot: Dot) -> bool {
-    context.is_none_or(|context| context.0.contains(dot))
+fn has_seen(remove: &Change, dot: Dot) -> bool {
+    remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
 }
 
 /// Describes the problem if `sum` cannot be the result of `increments`.

@@ -51,14 +51,6 @@ impl DotOracle {
     }
 
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
-        self.check_uniqueness(issued, findings);
-        self.check_counter(issued, findings);
-        if !self.ignores_owners {
-            self.check_owner(issued, findings);
-        }
-    }
-
-    fn check_uniqueness(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
         let IssuedDot { at_ns, node, key, dot, request } = issued;
         let (first, first_ns) = *self.issued.get_or_insert_with((key.clone(), dot), || (request, at_ns));
         if first != request {
@@ -67,10 +59,6 @@ impl DotOracle {
                 format!("n{node} issued {dot} for {key} at {second}, which named another write since {first}")
             });
         }
-    }
-
-    fn check_counter(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
-        let IssuedDot { at_ns, node, key, dot, .. } = issued;
         let last = self.last.get_or_insert_with((key.clone(), dot.actor), || 0);
         let before = std::mem::replace(last, dot.counter);
         if dot.counter != before + 1 {
@@ -81,17 +69,13 @@ impl DotOracle {
                 )
             });
         }
-    }
-
-    fn check_owner(&self, issued: IssuedDot<'_>, findings: &mut Findings) {
-        let IssuedDot { at_ns, node, key, dot, .. } = issued;
         let Actor { node: owner, store, boot, .. } = dot.actor;
         let is_own = self.starts.get(&node).is_some_and(|start| {
             owner.0 == u64::from(node)
                 && store == start.store
                 && (start.continuous_since..=start.boot).contains(&boot)
         });
-        if !is_own {
+        if !is_own && !self.ignores_owners {
             findings.add(Promise::ClockMonotone, || {
                 let (at, start) = (seconds(at_ns), self.starts.get(&node));
                 let may = start.map_or_else(String::new, |start| {

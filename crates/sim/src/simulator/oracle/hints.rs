@@ -109,8 +109,7 @@ impl HintOracle {
 
     fn check(&mut self, now_ns: u64, found: Vec<FoundHint>, findings: &mut Findings) {
         let before = std::mem::take(&mut self.pending);
-        for hint in found {
-            let FoundHint { holder, home, key, state, deliverable_since, limit_ns } = hint;
+        for FoundHint { holder, home, key, state, deliverable_since, limit_ns } in found {
             let name = (holder, home, key);
             let unchanged = before.get(&name).filter(|pending| pending.state == state).copied();
             let mut pending =
@@ -142,13 +141,10 @@ impl HintOracle {
 /// cluster, their disks work, and both links are free of faults. The function returns `None` if it cannot deliver them
 /// now.
 fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: usize, home: usize) -> Option<u64> {
-    let well_since = |node: usize| snapshot.processes.get(node)?.well_since(snapshot.at_ns);
+    let member =
+        |node: usize| snapshot.processes.get(node).filter(|process| process.takes_part(snapshot.at_ns));
+    let well_since = |node: usize| member(node)?.well_since(snapshot.at_ns);
     let link = |from: usize, to: usize| snapshot.network.clear_since(from as u32, to as u32);
-    let takes_part =
-        |node: usize| snapshot.processes.get(node).is_some_and(|process| process.takes_part(snapshot.at_ns));
-    if !takes_part(holder) || !takes_part(home) {
-        return None;
-    }
     let since = [well_since(holder)?, well_since(home)?, link(holder, home)?, link(home, holder)?];
     since.into_iter().max()
 }

@@ -87,16 +87,21 @@ impl ListingOracle {
             self.running.remove(&(node, reply.call));
             return;
         };
-        let is_after = |(a, b): (&Entry, &Entry)| a < b;
-        let follows =
-            running.returned.last().is_none_or(|last| entries.first().is_none_or(|first| last < first));
-        if !follows || !entries.iter().zip(entries.iter().skip(1)).all(is_after) {
-            findings.add(Promise::ListingTruth, || running.describe(snapshot, node, "is not in order"));
-        }
+        let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
         running.returned.extend(entries.iter().cloned());
-        if *is_last && let Some(running) = self.running.remove(&(node, reply.call)) {
+        let mut broken = |what: &str| {
+            findings.add(Promise::ListingTruth, || {
+                let (from, to) = (seconds(running.began_ns), seconds(snapshot.at_ns));
+                format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", running.query)
+            });
+        };
+        if !is_in_order {
+            broken("is not in order");
+        }
+        if *is_last {
             let has_waited = snapshot.at_ns - running.began_ns >= self.patience_ns;
-            running.check(snapshot, node, !has_waited, findings);
+            running.check(!has_waited, broken);
+            self.running.remove(&(node, reply.call));
         }
     }
 
@@ -138,46 +143,24 @@ impl ListingOracle {
 
 impl ActiveListing {
     /// Checks the entries of a finished listing. `asks_first_homes` is true if no first home can have timed out.
-    fn check(
-        &self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: NodeId,
-        asks_first_homes: bool,
-        findings: &mut Findings,
-    ) {
+    fn check(&self, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
         let returned: BTreeSet<&[u8]> = self.returned.iter().map(|entry| &entry.key[..]).collect();
         let name: fn(&Key) -> &[u8] = match &self.query {
             Query::Buckets { .. } => Key::bucket,
             _ => Key::key,
         };
         if let Some(missing) = self.required.iter().find(|key| !returned.contains(name(key))) {
-            findings.add(Promise::ListingTruth, || {
-                self.describe(
-                    snapshot,
-                    node,
-                    &format!("lacks {missing}, which all its homes held all the time"),
-                )
-            });
+            broken(&format!("lacks {missing}, which all its homes held all the time"));
         }
         let lacks = |key: &&Key| asks_first_homes && !returned.contains(name(key));
         if let Some(missing) = self.required_of_first_homes.iter().find(lacks) {
-            findings.add(Promise::ListingTruth, || {
-                let what = "which its first home held all the time, and its bucket may have got more homes";
-                self.describe(snapshot, node, &format!("lacks {missing}, {what}"))
-            });
+            let what = "which its first home held all the time, and its bucket may have got more homes";
+            broken(&format!("lacks {missing}, {what}"));
         }
         let permitted: BTreeSet<&[u8]> = self.permitted.iter().map(name).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
-            let unexpected = unexpected.escape_ascii().to_string();
-            findings.add(Promise::ListingTruth, || {
-                self.describe(snapshot, node, &format!("has {unexpected}, which no disk held"))
-            });
+            broken(&format!("has {}, which no disk held", unexpected.escape_ascii()));
         }
-    }
-
-    fn describe(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, what: &str) -> String {
-        let (from, to) = (seconds(self.began_ns), seconds(snapshot.at_ns));
-        format!("{node} lists from {from} to {to} ({:?}), and what it gives {what}", self.query)
     }
 }
 

@@ -42,22 +42,17 @@ impl PlacementOracle {
             return;
         }
         let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
-        let is_spread = has_distinct_homes(&cluster.ring, snapshot.n);
-        let spread = (!is_spread).then(|| "a partition has fewer homes than N".to_string());
         if version.epoch == RingEpoch::FIRST {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
-        let problem = spread
-            .or_else(|| {
-                let is_copying = cluster.ring.phase() == Some(Phase::Copying);
-                is_copying.then(|| find_non_member(cluster, homes)).flatten()
-            })
+        let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
+        let is_uneven = imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster);
+        let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
+            .then(|| "a partition has fewer homes than N".to_string())
+            .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
             .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
             .or_else(|| {
-                let imbalance = imbalance(homes);
-                let is_uneven = imbalance > self.first_imbalance.max(IMBALANCE_MAX);
-                (is_uneven && has_equal_shares(cluster))
-                    .then(|| format!("one node keeps {imbalance} partitions more than another one"))
+                is_uneven.then(|| format!("one node keeps {imbalance} partitions more than another one"))
             });
         if let Some(problem) = problem {
             let at = seconds(snapshot.at_ns);

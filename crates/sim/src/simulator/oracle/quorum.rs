@@ -18,11 +18,12 @@ use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::Truth;
 
 #[derive(Clone, Debug)]
-struct PendingPut {
-    at_ns: u64,
-    request: RequestId,
-    key: Key,
-    needs: QuorumNeeds,
+pub struct PendingPut {
+    /// The time at which the coordinator, or the node that forwarded the put, received it.
+    pub at_ns: u64,
+    pub request: RequestId,
+    pub key: Key,
+    pub needs: QuorumNeeds,
 }
 
 /// Facts about the nodes that other oracles have found.
@@ -31,14 +32,6 @@ pub struct NodeKnowledge {
     pub losses: Losses,
     pub replica_requests: ReplicaRequests,
     pub reaped_tombstones: ReapedTombstones,
-}
-
-#[derive(Clone, Debug)]
-pub struct AckedPut {
-    pub key: Key,
-    pub request: RequestId,
-    /// The time at which the coordinator, or the node that forwarded the put, received it.
-    pub since_ns: u64,
 }
 
 /// The number of nodes that a request requires, and their roles.
@@ -91,14 +84,14 @@ impl QuorumOracle {
         let n = snapshot.replicas(node, &key);
         match &request.op {
             ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
-                let needs = quorum_needs(n, (options.w, self.w), options.pw, options.sloppy);
+                let needs = quorum_needs(n, options.w, self.w, options.pw, options.sloppy);
                 self.first_received.get_or_insert_with(request.request, || (at_ns, needs.total));
                 self.puts
                     .insert((node, request.call), PendingPut { at_ns, request: request.request, key, needs });
             }
             ClientOp::Get(options) => {
                 let ReadOptions { r, pr, sloppy, notfound_ok, .. } = *options;
-                let needs = quorum_needs(n, (r, self.r), pr, sloppy);
+                let needs = quorum_needs(n, r, self.r, pr, sloppy);
                 let notfound_ok = notfound_ok.unwrap_or(true);
                 let (answers, digests) = (Vec::new(), Vec::new());
                 let get = PendingGet { at_ns, key, needs, notfound_ok, answers, digests };
@@ -107,16 +100,8 @@ impl QuorumOracle {
         }
     }
 
-    pub fn on_forward(
-        &mut self,
-        at_ns: u64,
-        (node, op): (NodeId, OpId),
-        request: RequestId,
-        key: &Key,
-        needs: QuorumNeeds,
-    ) {
-        let put = || PendingPut { at_ns, request, key: key.clone(), needs };
-        self.forwards.get_or_insert_with((node, op), put);
+    pub fn on_forward(&mut self, node: NodeId, op: OpId, put: PendingPut) {
+        self.forwards.get_or_insert_with((node, op), || put);
     }
 
     /// `node` learns the state of `key`, or only its digest, from `from` or from its own disk. It asked for the state at
@@ -129,47 +114,35 @@ impl QuorumOracle {
         key: &Key,
         held: Result<&Siblings, Digest>,
     ) {
-        let calls = (node, CallId(0))..=(node, CallId(u64::MAX));
-        for (_, get) in self.gets.range_mut(calls) {
-            if get.at_ns <= asked_ns && get.key == *key {
-                match held {
-                    Ok(held) => get.answers.push((from, held.clone())),
-                    Err(digest) => get.digests.push((from, digest)),
-                }
+        let gets = self.gets.range_mut((node, CallId(0))..=(node, CallId(u64::MAX)));
+        for (_, get) in gets.filter(|(_, get)| get.at_ns <= asked_ns && get.key == *key) {
+            match held {
+                Ok(held) => get.answers.push((from, held.clone())),
+                Err(digest) => get.digests.push((from, digest)),
             }
         }
     }
 
-    /// `node` responds to a client's put. The function returns the put if it was acknowledged by a response that is
-    /// new.
-    pub fn on_put_response(
+    /// Removes and returns the put of a client to which `node` responds.
+    pub fn take_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        known: &NodeKnowledge,
-        (node, call): (NodeId, CallId),
-        answer: Option<&Answer>,
-        findings: &mut Findings,
-    ) -> Option<AckedPut> {
+        node: NodeId,
+        call: CallId,
+    ) -> Option<PendingPut> {
         let mut put = self.puts.remove(&(node, call))?;
         put.needs = put.needs.relaxed_for(snapshot.replicas(node, &put.key));
-        self.check_put(snapshot, known, node, put, answer?, findings)
+        Some(put)
     }
 
-    /// `node` replies to a put that `to` had forwarded as operation `op`. It returns the same as `on_put_response`.
-    pub fn on_forward_reply(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        known: &NodeKnowledge,
-        node: NodeId,
-        (to, op): (NodeId, OpId),
-        answer: &Answer,
-        findings: &mut Findings,
-    ) -> Option<AckedPut> {
-        let put = self.forwards.get(&(to, op))?.clone();
-        self.check_put(snapshot, known, node, put, answer, findings)
+    /// Returns the put that `node` has forwarded as the operation `op`.
+    pub fn forwarded_put(&self, node: NodeId, op: OpId) -> Option<PendingPut> {
+        self.forwards.get(&(node, op)).cloned()
     }
 
-    fn check_put(
+    /// Checks the acknowledgement of `put` by `node`. If the response is new, the function returns the put, with the time
+    /// at which it was first received.
+    pub fn check_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         NodeKnowledge { losses, replica_requests, reaped_tombstones }: &NodeKnowledge,
@@ -177,7 +150,7 @@ impl QuorumOracle {
         put: PendingPut,
         answer: &Answer,
         findings: &mut Findings,
-    ) -> Option<AckedPut> {
+    ) -> Option<PendingPut> {
         let PendingPut { at_ns: received_ns, request, key, mut needs } = put;
         let (at_ns, first_total) =
             self.first_received.get(&request).copied().unwrap_or((received_ns, needs.total));
@@ -217,7 +190,7 @@ impl QuorumOracle {
                 describe(snapshot.at_ns, node, &key, Some(dot), answer, &problem)
             });
         }
-        Some(AckedPut { key, request, since_ns: at_ns })
+        Some(PendingPut { at_ns, request, key, needs })
     }
 
     pub fn on_get_response(
@@ -245,12 +218,7 @@ impl QuorumOracle {
 }
 
 /// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a `quorum`.
-fn quorum_needs(
-    n: u8,
-    (quorum, default): (Quorum, Quorum),
-    homes: Option<Quorum>,
-    sloppy: bool,
-) -> QuorumNeeds {
+fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, sloppy: bool) -> QuorumNeeds {
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.
     let default = if let Quorum::Count(count) = default { Quorum::Count(count.min(n)) } else { default };
@@ -334,7 +302,7 @@ mod tests {
     #[test]
     fn a_quorum_is_never_larger_than_the_number_of_homes() {
         let needs_for =
-            |n| super::quorum_needs(n, (Quorum::Default, Quorum::Count(2)), Some(Quorum::All), true);
+            |n| super::quorum_needs(n, Quorum::Default, Quorum::Count(2), Some(Quorum::All), true);
         assert_eq!((needs_for(3).total, needs_for(3).homes), (2, 3));
         assert_eq!((needs_for(1).total, needs_for(1).homes), (1, 1));
     }

@@ -18,24 +18,16 @@ use crate::simulator::workload::{Truth, WriteSet};
 pub struct StaleReads {
     acked: Lookup<Key, Arc<WriteSet>>,
     gets: Lookup<(NodeId, CallId), (Key, Arc<WriteSet>)>,
-    count: u64,
+    pub count: u64,
     /// All clients have stopped. Later gets come from the simulator, and do not count.
-    are_clients_done: bool,
+    pub are_clients_done: bool,
 }
 
 impl StaleReads {
-    pub fn count(&self) -> u64 {
-        self.count
-    }
-
     pub fn on_put_acknowledged(&mut self, truth: &Truth, key: &Key, write: WriteId) {
         let Some(place) = truth.place(write) else { return };
         // A pending get keeps the set of writes that were acknowledged when it began.
         Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default)).insert(place);
-    }
-
-    pub fn on_clients_done(&mut self) {
-        self.are_clients_done = true;
     }
 
     /// A node receives a get. The get cannot be stale if no write of its key has been acknowledged.
@@ -86,7 +78,7 @@ mod tests {
         let answer = Answer { siblings, seen: None, dot: None, by: vec![NodeId(1)] };
         let mut counts = [before, after].map(|call| {
             stale.on_get_response(snapshot.truth, call, Some(&answer), &ReapedTombstones::default());
-            stale.count()
+            stale.count
         });
         counts[1] -= counts[0];
         (counts[0] == 1, counts[1] == 1)
@@ -116,6 +108,6 @@ mod tests {
             Some(&answer),
             &ReapedTombstones::default(),
         );
-        assert_eq!(stale.count(), 0);
+        assert_eq!(stale.count, 0);
     }
 }
