@@ -45,16 +45,13 @@ pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -
     // A smaller run does not have to meet these expectations.
     explicit.expect.happened.clear();
     explicit.expect.availability_min = Probability::default();
-    let symptom = Symptom::of(&report)?;
-    let is_within_budget = Budget::new(&explicit.cluster).covers(&explicit);
-    let settle = explicit.settle;
     let mut search = Search {
-        symptom,
+        symptom: Symptom::of(&report)?,
+        is_within_budget: Budget::new(&explicit.cluster).covers(&explicit),
+        settle: explicit.settle,
         best: explicit,
         report,
         seed,
-        is_within_budget,
-        settle,
         runs: 1,
         effort: 0,
         may_continue,
@@ -71,7 +68,7 @@ pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -
         }
         search.effort += 1;
     }
-    let Search { best, report, runs, seed, .. } = search;
+    let Search { symptom, best, report, runs, seed, .. } = search;
     let scenario = Scenario { seed: Some(seed), ..best };
     Some(ShrinkResult { scenario, report, symptom, runs })
 }

@@ -51,10 +51,8 @@ fn change(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
     match stream.below(6) {
         0 if !is_empty => drop(mutant.fault.remove(chosen)),
         1 if !is_empty => {
-            let repeated = mutant.fault[chosen].clone();
-            mutant.fault.push(repeated);
-            let last = mutant.fault.len() - 1;
-            move_fault(mutant, last, stream);
+            mutant.fault.push(mutant.fault[chosen].clone());
+            move_fault(mutant, mutant.fault.len() - 1, stream);
         }
         2 if !is_empty => move_fault(mutant, chosen, stream),
         3 if !is_empty => change_duration(mutant, chosen, stream),
@@ -95,14 +93,10 @@ fn redirect(mutant: &mut Scenario, chosen: usize, stream: &mut Stream) {
         return;
     };
     let to = 1 + stream.below(u64::from(members)) as u32;
-    mutant.fault[chosen].retain_nodes(|node| {
-        Some(if node == from {
-            to
-        } else if node == to {
-            from
-        } else {
-            node
-        })
+    mutant.fault[chosen].retain_nodes(|node| match node {
+        _ if node == from => Some(to),
+        _ if node == to => Some(from),
+        _ => Some(node),
     });
 }
 

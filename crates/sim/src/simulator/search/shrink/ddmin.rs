@@ -3,14 +3,8 @@
 /// It tries to remove halves first, and then smaller parts, down to `part_min` items. Each pass begins at the end,
 /// where items are most likely to be unnecessary. `remove` returns whether it removed a range of the list.
 ///
-/// The function returns whether anything was removed. This is Zeller's ddmin algorithm without the step that tests
-/// single parts.
-pub fn remove_parts(
-    len: usize,
-    part_min: usize,
-    mut remove: impl FnMut(std::ops::Range<usize>) -> bool,
-) -> bool {
-    let (mut len, mut removed) = (len, false);
+/// This is Zeller's ddmin algorithm without the step that tests single parts.
+pub fn remove_parts(mut len: usize, part_min: usize, mut remove: impl FnMut(std::ops::Range<usize>) -> bool) {
     let mut part = len.div_ceil(2).max(1);
     while len > 0 {
         let mut end = len;
@@ -18,7 +12,6 @@ pub fn remove_parts(
             let start = end.saturating_sub(part);
             if remove(start..end) {
                 len -= end - start;
-                removed = true;
             }
             end = start;
         }
@@ -27,7 +20,6 @@ pub fn remove_parts(
         }
         part = (part / 2).max(1);
     }
-    removed
 }
 
 #[cfg(test)]

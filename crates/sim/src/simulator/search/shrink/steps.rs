@@ -7,8 +7,8 @@ use super::ddmin::remove_parts;
 use super::{Search, Size};
 use crate::latency::Latency;
 use crate::scenario::{
-    ClockSpec, ClusterSpec, DiskSpec, Fault, KindSpec, NetworkSpec, Probability, Scenario, Span, VisitAction,
-    VisitSpec,
+    ClockSpec, ClusterSpec, DiskSpec, Fault, KindSpec, NetworkSpec, Probability, RequestSpec, Scenario, Span,
+    VisitAction, VisitSpec,
 };
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -16,31 +16,26 @@ use crate::workload::Keyspace;
 /// Tries all steps once.
 pub fn round(search: &mut Search<'_>) {
     // The first steps make all later runs shorter.
-    let steps: [fn(&mut Search<'_>); 20] = [
-        shorten_settle_time,
-        keep_one_named_key,
-        end_at_failure,
-        remove_keys,
-        remove_faults,
-        merge_faults,
-        keep_surroundings_of_failure,
-        reduce_nodes_at_once,
-        remove_unnamed_homes,
-        remove_visits_by_kind,
-        remove_visits,
-        simplify_environment,
-        reduce_homes,
-        remove_nodes,
-        move_events_forward,
-        remove_unused_clients_and_keys,
-        reset_settings,
-        simplify_visits,
-        simplify_faults,
-        round_times,
-    ];
-    for step in steps {
-        step(search);
-    }
+    shorten_settle_time(search);
+    keep_one_named_key(search);
+    end_at_failure(search);
+    remove_keys(search);
+    remove_faults(search);
+    merge_faults(search);
+    keep_surroundings_of_failure(search);
+    reduce_nodes_at_once(search);
+    remove_unnamed_homes(search);
+    remove_visits_by_kind(search);
+    remove_visits(search);
+    simplify_environment(search);
+    reduce_homes(search);
+    remove_nodes(search);
+    move_events_forward(search);
+    remove_unused_clients_and_keys(search);
+    reset_settings(search);
+    simplify_visits(search);
+    simplify_faults(search);
+    round_times(search);
 }
 
 /// Keeps only the surroundings of the failure that the report names: the visits of its key (all of them, or only the
@@ -76,11 +71,7 @@ fn keep_last_visits(scenario: &Scenario, key: u32, failure_ns: u64, visits_max: 
     let surplus = candidate.visit.len().saturating_sub(visits_max);
     candidate.visit.drain(..surplus);
     let first = candidate.visit.first()?.at.ns();
-    candidate.fault.retain(|fault| {
-        let lasts = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
-        let ends_before = fault.at().ns() + lasts + WAIT_NS < first;
-        fault.at().ns() <= failure_ns && !ends_before
-    });
+    candidate.fault.retain(|fault| fault.at().ns() <= failure_ns && end_ns(fault) + WAIT_NS >= first);
     candidate.duration = candidate.duration.min(Span::from_ns(failure_ns + WAIT_NS));
     let begin_ns = event_times(&candidate).min()?.ns().saturating_sub(WAIT_NS);
     Some(move_times(&candidate, |ns| ns.saturating_sub(begin_ns)))
@@ -97,14 +88,18 @@ fn time_in(explanation: &str) -> Option<u64> {
 /// Keeps only the visits of one of the keys that the report names.
 fn keep_one_named_key(search: &mut Search<'_>) {
     for key in named_keys(search) {
-        let mut candidate = search.best.clone();
-        candidate.visit.retain(|visit| (visit.cart..visit.cart + visit.reads).contains(&key));
-        let is_smaller = candidate.visit.len() < search.best.visit.len();
-        let too_many = search.has_too_many(|size| size.visits);
-        if is_smaller && !candidate.visit.is_empty() && search.try_many_seeds(&candidate, too_many) {
+        if keep_visits(search, |_, visit| (visit.cart..visit.cart + visit.reads).contains(&key)) {
             return;
         }
     }
+}
+
+/// Tries to keep only the visits that `keep` selects, which also gets their index. It returns whether this succeeded.
+fn keep_visits(search: &mut Search<'_>, keep: impl Fn(usize, &VisitSpec) -> bool) -> bool {
+    let kept = search.best.visit.iter().enumerate().filter(|(index, visit)| keep(*index, visit));
+    let candidate = Scenario { visit: kept.map(|(_, visit)| visit.clone()).collect(), ..search.best.clone() };
+    // If a scenario lists no visits, its clients make random ones.
+    !candidate.visit.is_empty() && search.try_many_seeds(&candidate, search.has_too_many(|size| size.visits))
 }
 
 /// Returns the first keys that the explanations in the report name.
@@ -143,9 +138,8 @@ fn end_at_failure(search: &mut Search<'_>) {
 /// Shortens the time in which the cluster must converge, so that runs that never converge end sooner.
 fn shorten_settle_time(search: &mut Search<'_>) {
     for part in [16, 4, 2] {
-        let mut candidate = search.best.clone();
-        candidate.settle = rounded(Span::from_ns(candidate.settle.ns() / part), 1_000_000_000);
-        if search.try_one_seed(&candidate) {
+        let settle = rounded(Span::from_ns(search.best.settle.ns() / part), 1_000_000_000);
+        if search.try_one_seed(&Scenario { settle, ..search.best.clone() }) {
             return;
         }
     }
@@ -153,23 +147,12 @@ fn shorten_settle_time(search: &mut Search<'_>) {
 
 /// Removes visits by kind: those that only read, those of one client, and every second one.
 fn remove_visits_by_kind(search: &mut Search<'_>) {
-    let keep = |search: &mut Search<'_>, keep: &dyn Fn(usize, &VisitSpec) -> bool| {
-        let mut candidate = search.best.clone();
-        let mut number = 0;
-        candidate.visit.retain(|visit| {
-            number += 1;
-            keep(number, visit)
-        });
-        let too_many = search.has_too_many(|size| size.visits);
-        candidate.visit.is_empty() || search.try_many_seeds(&candidate, too_many)
-    };
-    keep(search, &|_, visit| visit.does != VisitAction::Read);
+    keep_visits(search, |_, visit| visit.does != VisitAction::Read);
     for client in (1..=search.best.workload.clients).rev() {
-        keep(search, &|_, visit| visit.client != client);
+        keep_visits(search, |_, visit| visit.client != client);
     }
-    for parity in 0..2 {
-        keep(search, &|number, _| number % 2 == parity);
-    }
+    keep_visits(search, |index, _| index % 2 == 1);
+    keep_visits(search, |index, _| index % 2 == 0);
 }
 
 /// Removes all visits of some of the keys.
@@ -183,10 +166,7 @@ fn remove_keys(search: &mut Search<'_>) {
     }
     let part_min = smallest_part(search, keys.len());
     remove_parts(keys.len(), part_min, |part| {
-        let mut candidate = search.best.clone();
-        candidate.visit.retain(|visit| !keys[part.clone()].contains(&visit.cart));
-        let too_many = search.has_too_many(|size| size.visits);
-        let succeeded = !candidate.visit.is_empty() && search.try_many_seeds(&candidate, too_many);
+        let succeeded = keep_visits(search, |_, visit| !keys[part.clone()].contains(&visit.cart));
         if succeeded {
             keys.drain(part);
         }
@@ -201,22 +181,15 @@ fn smallest_part(search: &Search<'_>, len: usize) -> usize {
 }
 
 fn remove_visits(search: &mut Search<'_>) {
-    let part_min = smallest_part(search, search.best.visit.len());
-    remove_parts(search.best.visit.len(), part_min, |part| {
-        let mut candidate = search.best.clone();
-        candidate.visit.drain(part);
-        let too_many = search.has_too_many(|size| size.visits);
-        // If a scenario lists no visits, its clients make random ones.
-        !candidate.visit.is_empty() && search.try_many_seeds(&candidate, too_many)
-    });
+    let len = search.best.visit.len();
+    remove_parts(len, smallest_part(search, len), |part| keep_visits(search, |at, _| !part.contains(&at)));
 }
 
 fn remove_faults(search: &mut Search<'_>) {
     remove_parts(search.best.fault.len(), 1, |part| {
         let mut candidate = search.best.clone();
         candidate.fault.drain(part);
-        let too_many = search.has_too_many(|size| size.faults);
-        search.try_many_seeds(&candidate, too_many)
+        search.try_many_seeds(&candidate, search.has_too_many(|size| size.faults))
     });
 }
 
@@ -239,10 +212,6 @@ fn merge_faults(search: &mut Search<'_>) {
 /// they affect different nodes.
 fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> {
     let mut candidate = scenario.clone();
-    let end_ns = |fault: &Fault| {
-        let lasts = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
-        fault.at().ns() + lasts
-    };
     let (one, other) = (&scenario.fault[kept], &scenario.fault[removed]);
     if one.nodes() != other.nodes() {
         return None;
@@ -254,6 +223,10 @@ fn merged(scenario: &Scenario, kept: usize, removed: usize) -> Option<Scenario> 
     candidate.fault[kept] = fault;
     candidate.fault.remove(removed);
     Some(candidate)
+}
+
+fn end_ns(fault: &Fault) -> u64 {
+    fault.at().ns() + fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns())
 }
 
 /// Replaces the network, the disks and the clocks by perfect ones.
@@ -338,9 +311,7 @@ fn without_unnamed_home(search: &Search<'_>) -> Option<Scenario> {
     candidate.cluster.nodes -= 1;
     let (mut before, after) = (preference_list(scenario, key)?, preference_list(&candidate, key)?);
     let mut named: Vec<u32> = scenario.fault.iter().flat_map(Fault::nodes).collect();
-    for request in candidate.visit.iter_mut().flat_map(VisitSpec::requests_mut) {
-        named.extend(request.nodes_mut().map(|node| *node));
-    }
+    named.extend(scenario.visit.iter().flat_map(VisitSpec::nodes));
     let unnamed = before.iter().take(usize::from(n)).rposition(|home| !named.contains(home))?;
     before.remove(unnamed);
     let rename = |node: u32| match before.iter().position(|other| *other == node) {
@@ -348,11 +319,7 @@ fn without_unnamed_home(search: &Search<'_>) -> Option<Scenario> {
         Some(place) => after.get(place).copied(),
         None => None,
     };
-    candidate.fault.retain_mut(|fault| fault.retain_nodes(rename));
-    for request in candidate.visit.iter_mut().flat_map(VisitSpec::requests_mut) {
-        request.nodes_mut().for_each(|node| *node = rename(*node).unwrap_or(1));
-    }
-    Some(candidate)
+    Some(rename_nodes(candidate, rename, |node| rename(node).unwrap_or(1)))
 }
 
 /// Reduces the number of nodes in one step. Some failures depend on the exact number: they can appear with four and
@@ -364,19 +331,14 @@ fn reduce_nodes_at_once(search: &mut Search<'_>) {
     let small = (Size::SMALL.nodes as u32).saturating_sub(search.best.cluster.spares).max(n);
     let quick = (n..search.best.cluster.nodes).map(|nodes| (nodes, false));
     let thorough = (n..=small).rev().map(|nodes| (nodes, true));
-    let attempts: Vec<(u32, bool)> = quick.chain(thorough).collect();
-    for (nodes, is_thorough) in attempts {
+    for (nodes, is_thorough) in quick.chain(thorough) {
         if nodes >= search.best.cluster.nodes || is_thorough && !search.has_too_many(|size| size.nodes) {
             continue;
         }
         for partitions in [search.best.cluster.partitions, 8, 16] {
             for surplus in [SurplusNodes::Dropped, SurplusNodes::Merged] {
-                let Some(candidate) =
-                    key.and_then(|key| with_nodes(&search.best, nodes, partitions, key, surplus))
-                else {
-                    continue;
-                };
-                if search.try_many_seeds(&candidate, is_thorough) {
+                let candidate = key.and_then(|key| with_nodes(&search.best, nodes, partitions, key, surplus));
+                if candidate.is_some_and(|candidate| search.try_many_seeds(&candidate, is_thorough)) {
                     return;
                 }
             }
@@ -420,11 +382,19 @@ fn with_nodes(
             && place(node).is_none_or(|place| place >= after.len());
         if is_dropped { None } else { successor(node) }
     };
-    candidate.fault.retain_mut(|fault| fault.retain_nodes(rename));
-    for request in candidate.visit.iter_mut().flat_map(VisitSpec::requests_mut) {
-        request.nodes_mut().for_each(|node| *node = successor(*node).unwrap_or(1));
-    }
-    Some(candidate)
+    Some(rename_nodes(candidate, rename, |node| successor(node).unwrap_or(1)))
+}
+
+/// Replaces the numbers of the nodes in all faults and requests. Faults that have no effect afterwards are removed.
+fn rename_nodes(
+    mut scenario: Scenario,
+    in_fault: impl Fn(u32) -> Option<u32>,
+    in_request: impl Fn(u32) -> u32,
+) -> Scenario {
+    scenario.fault.retain_mut(|fault| fault.retain_nodes(&in_fault));
+    let requests = scenario.visit.iter_mut().flat_map(VisitSpec::requests_mut);
+    requests.flat_map(RequestSpec::nodes_mut).for_each(|node| *node = in_request(*node));
+    scenario
 }
 
 /// Returns the founders in the order of the preference list of `key`, homes first.
@@ -437,13 +407,10 @@ fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
 
 /// Tries to remove each node, including the spare nodes.
 fn remove_nodes(search: &mut Search<'_>) {
-    let mut node = search.best.cluster.nodes + search.best.cluster.spares;
-    while node > 0 {
+    for node in (1..=search.best.cluster.nodes + search.best.cluster.spares).rev() {
         if let Some(candidate) = without_node(&search.best, node) {
-            let too_many = search.has_too_many(|size| size.nodes);
-            search.try_many_seeds(&candidate, too_many);
+            search.try_many_seeds(&candidate, search.has_too_many(|size| size.nodes));
         }
-        node -= 1;
     }
 }
 
@@ -460,18 +427,8 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     if nodes < n {
         return None;
     }
-    let rename = |node: u32| match node.cmp(&removed) {
-        std::cmp::Ordering::Less => Some(node),
-        std::cmp::Ordering::Equal => None,
-        std::cmp::Ordering::Greater => Some(node - 1),
-    };
-    candidate.fault.retain_mut(|fault| fault.retain_nodes(rename));
-    for request in candidate.visit.iter_mut().flat_map(VisitSpec::requests_mut) {
-        for node in request.nodes_mut() {
-            *node = rename(*node).unwrap_or(1 + removed % nodes).min(nodes);
-        }
-    }
-    Some(candidate)
+    let rename = |node: u32| (node != removed).then_some(if node > removed { node - 1 } else { node });
+    Some(rename_nodes(candidate, rename, |node| rename(node).unwrap_or(1 + removed % nodes).min(nodes)))
 }
 
 /// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first event.
@@ -528,9 +485,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
         candidate.visit.iter().map(|visit| visit.cart + visit.reads - 1).chain(wiped).max().unwrap_or(0);
     candidate.workload.keys = (last + 1).clamp(candidate.workload.buckets, candidate.workload.keys);
     search.try_some_seeds(&candidate);
-    let mut candidate = search.best.clone();
-    candidate.cluster.partitions = 8;
-    search.try_some_seeds(&candidate);
+    try_each(search, &[&|scenario| scenario.cluster.partitions = 8]);
 }
 
 /// Resets settings to their defaults.
@@ -567,11 +522,7 @@ fn reset_settings(search: &mut Search<'_>) {
         },
         &|scenario| {
             let workload = &mut scenario.workload;
-            for chance in
-                [&mut workload.delete, &mut workload.strict, &mut workload.primary, &mut workload.crash]
-            {
-                *chance = Probability::default();
-            }
+            (workload.delete, workload.strict, workload.primary, workload.crash) = Default::default();
             if let KindSpec::Cart { remove, blind } = &mut workload.kind {
                 (*remove, *blind) = (Probability::default(), Probability::default());
             }

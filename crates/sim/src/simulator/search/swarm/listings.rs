@@ -14,18 +14,12 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
     scenario.listing = Some(ListingSpec { every });
     let n = scenario.cluster.n;
-    let mut increases = Vec::new();
-    for fault in &scenario.fault {
-        if let Fault::SetBucketProps { n_val: Some(before), .. } = fault
-            && *before < n
-            && pick(stream, &[true, true, false])
-        {
-            let mut increase = fault.clone();
-            if let Fault::SetBucketProps { at: when, n_val, .. } = &mut increase {
-                (*when, *n_val) = (at, Some(n));
-            }
-            increases.push(increase);
-        }
-    }
+    let mut increases = scenario.fault.clone();
+    increases.retain_mut(|fault| {
+        let Fault::SetBucketProps { at: when, n_val: Some(homes), .. } = fault else { return false };
+        let is_increased = *homes < n && pick(stream, &[true, true, false]);
+        (*when, *homes) = (at, n);
+        is_increased
+    });
     scenario.fault.extend(increases);
 }
