@@ -25,25 +25,16 @@ impl Latency {
                 ((times * min.ns() as f64) as u64).min(max.ns())
             }
             Self::Mixture { of } => {
-                let mut drawn = stream.below(of.iter().map(|share| u64::from(share.weight)).sum());
-                let share = of.iter().find(|share| {
-                    let is_drawn = drawn < u64::from(share.weight);
-                    drawn = drawn.saturating_sub(u64::from(share.weight));
-                    is_drawn
-                });
-                share.map_or(0, |share| share.latency.sample(stream))
+                let drawn = stream.weighted(of.iter().map(|share| share.weight.into()));
+                drawn.map_or(0, |at| of[at].latency.sample(stream))
             }
             Self::Histogram { buckets } => {
-                let mut drawn = stream.below(buckets.iter().map(|bucket| bucket.count).sum());
-                let mut above = 0;
-                for Bucket { up_to, count } in buckets {
-                    if drawn < *count {
-                        return stream.between((above + 1).min(up_to.ns()), up_to.ns());
-                    }
-                    drawn -= count;
-                    above = up_to.ns();
-                }
-                above
+                let end_of = |before: &[Bucket]| before.last().map_or(0, |bucket| bucket.up_to.ns());
+                let Some(at) = stream.weighted(buckets.iter().map(|bucket| bucket.count)) else {
+                    return end_of(buckets);
+                };
+                let up_to = buckets[at].up_to.ns();
+                stream.between((end_of(&buckets[..at]) + 1).min(up_to), up_to)
             }
         }
     }

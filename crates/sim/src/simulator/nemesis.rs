@@ -2,6 +2,8 @@
 
 mod follow_up;
 
+use std::ops::RangeInclusive;
+
 use cartwheel_core::Quorum;
 
 use self::follow_up::FollowUp;
@@ -124,8 +126,8 @@ pub struct Nemesis {
     spec: NemesisSpec,
     stream: Stream,
     nodes: u32,
-    spares: u32,
-    spares_used: u32,
+    /// The spare nodes that are not used yet.
+    spares: RangeInclusive<u32>,
     /// The number of members after all requested membership changes.
     members: u32,
     members_min: u32,
@@ -145,8 +147,7 @@ impl Nemesis {
             spec,
             stream,
             nodes: cluster.nodes,
-            spares: cluster.spares,
-            spares_used: 0,
+            spares: cluster.nodes + 1..=cluster.nodes + cluster.spares,
             members: cluster.nodes,
             members_min: u32::from(cluster.n),
             node_confirms_max: cluster.n.min(2),
@@ -170,10 +171,7 @@ impl Nemesis {
         if self.next_fault.is_some() {
             return self.stream.below(20_000_000);
         }
-        if let Some(pause) = self.follow_up_pause() {
-            return pause;
-        }
-        exponential(&mut self.stream, self.spec.every)
+        self.follow_up_pause().unwrap_or_else(|| exponential(&mut self.stream, self.spec.every))
     }
 
     /// Draws the next fault, which begins now. It returns `None` if the budget does not allow the drawn fault. `up`
@@ -291,12 +289,9 @@ impl Nemesis {
 
     /// Returns a spare node that is not used yet, and counts it as a member.
     fn take_spare(&mut self) -> Option<u32> {
-        if self.spares_used == self.spares {
-            return None;
-        }
-        self.spares_used += 1;
+        let spare = self.spares.next()?;
         self.members += 1;
-        Some(self.nodes + self.spares_used)
+        Some(spare)
     }
 
     /// Checks whether a member may leave. At least N members must remain. If so, one member less is counted.
@@ -322,14 +317,8 @@ impl Nemesis {
 
     fn draw_kind(&mut self) -> FaultKind {
         let weights = self.spec.weights();
-        let mut drawn = self.stream.below(weights.iter().map(|(.., weight)| u64::from(*weight)).sum());
-        for (kind, _, weight) in weights {
-            if drawn < u64::from(weight) {
-                return kind;
-            }
-            drawn -= u64::from(weight);
-        }
-        FaultKind::Crash
+        let drawn = self.stream.weighted(weights.iter().map(|(.., weight)| u64::from(*weight)));
+        drawn.map_or(FaultKind::Crash, |at| weights[at].0)
     }
 
     /// Draws a set of nodes for one side of a partition. It returns `None` if one of the sides is empty.

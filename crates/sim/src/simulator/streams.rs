@@ -107,6 +107,15 @@ impl<R: Rng> Stream<R> {
         self.below(len as u64) as usize
     }
 
+    /// Draws the index of one of `weights`, in proportion to the weights. It returns `None` if all are 0.
+    pub(crate) fn weighted(&mut self, mut weights: impl Iterator<Item = u64> + Clone) -> Option<usize> {
+        let (drawn, mut sum) = (self.below(weights.clone().sum()), 0_u64);
+        weights.position(|weight| {
+            sum = sum.saturating_add(weight);
+            drawn < sum
+        })
+    }
+
     /// Draws a number from `low..=high`.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low).saturating_add(1))
