@@ -86,39 +86,26 @@ pub fn check_history(history: &History, copies: &Copies, explanations: &Explanat
     let lost = lost(history, copies, explanations.may_return)
         .into_iter()
         .map(|write| explain_loss(write, copies, explanations.cause));
-    let (unexplained_returns, harmless_returns) = split_by_cause(resurrected(history, copies), explanations);
-    let (unexplained_siblings, harmless_siblings) =
-        split_by_cause(false_siblings(history, copies), explanations);
-    let describe = |found: SupersededVersion, how| describe_superseded(history, found, how);
+    let mut explained = BTreeSet::new();
+    // This separates the versions that are held for a harmless reason, and describes all others.
+    let mut unexplained = |mut found: Vec<SupersededVersion>, how| {
+        let harmless = found.extract_if(.., |found| (explanations.may_return)(found.old));
+        explained.extend(harmless.map(|found| found.old));
+        found.into_iter().map(|found| describe_superseded(history, found, how)).collect()
+    };
     Verdict {
         acked_writes: history.acked().count() as u64,
+        resurrected: unexplained(resurrected(history, copies), "is shown again"),
+        false_siblings: unexplained(false_siblings(history, copies), "is a sibling"),
+        explained: explained.len() as u64,
         lost: lost.collect(),
         diverged: diverged(copies),
-        resurrected: unexplained_returns.into_iter().map(|found| describe(found, "is shown again")).collect(),
-        false_siblings: unexplained_siblings
-            .into_iter()
-            .map(|found| describe(found, "is a sibling"))
-            .collect(),
-        explained: harmless_returns.union(&harmless_siblings).count() as u64,
         refused_but_done: refused_but_done(history, copies).into_iter().map(describe_refused).collect(),
     }
 }
 
-/// Separates the versions that nothing explains from those that are held for a harmless reason.
-fn split_by_cause(
-    found: Vec<SupersededVersion>,
-    explanations: &Explanations,
-) -> (Vec<SupersededVersion>, BTreeSet<WriteId>) {
-    let (harmless, unexplained): (Vec<_>, Vec<_>) =
-        found.into_iter().partition(|found| (explanations.may_return)(found.old));
-    (unexplained, harmless.into_iter().map(|found| found.old).collect())
-}
-
-fn describe_superseded(
-    history: &History,
-    SupersededVersion { old, successor }: SupersededVersion,
-    how: &str,
-) -> String {
+fn describe_superseded(history: &History, found: SupersededVersion, how: &str) -> String {
+    let SupersededVersion { old, successor } = found;
     let Some(writer) = history.write(successor) else { return format!("{old} {how} beside {successor}") };
     let result = match writer.outcome {
         Outcome::Acked => format!("acknowledged at {}", seconds(writer.ended_ns)),
@@ -131,11 +118,8 @@ fn describe_superseded(
 }
 
 fn describe_refused(write: &Operation) -> String {
-    let Operation { id, client, what, key, .. } = write;
-    format!(
-        "{id} of client c{client} ({what} in {key}) is there, although it was refused at {}",
-        seconds(write.ended_ns)
-    )
+    let (Operation { id, client, what, key, .. }, at) = (write, seconds(write.ended_ns));
+    format!("{id} of client c{client} ({what} in {key}) is there, although it was refused at {at}")
 }
 
 fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> Option<String>) -> LostWrite {
@@ -150,14 +134,8 @@ fn explain_loss(write: &Operation, copies: &Copies, cause: &dyn Fn(WriteId) -> O
     });
     let by =
         if write.acked_by.is_empty() { String::new() } else { format!(" by {}", write.acked_by.join("+")) };
-    let why = format!(
-        "{} of client c{} ({} in {}), acknowledged at {}{by}, {cause}",
-        write.id,
-        write.client,
-        write.what,
-        write.key,
-        seconds(write.ended_ns)
-    );
+    let (Operation { id, client, what, key, .. }, at) = (write, seconds(write.ended_ns));
+    let why = format!("{id} of client c{client} ({what} in {key}), acknowledged at {at}{by}, {cause}");
     LostWrite { write: write.clone(), instead, why }
 }
 
