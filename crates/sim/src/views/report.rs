@@ -139,6 +139,12 @@ impl Report {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
+    /// Returns the names of the promises that were kept.
+    fn kept_promises(&self) -> Vec<String> {
+        let kept = self.promises.iter().filter(|(_, broken)| broken.count == 0);
+        kept.map(|(promise, _)| promise.to_string()).collect()
+    }
+
     fn check_expectations(&self, expect: &ExpectSpec) -> Vec<Expectation> {
         let lost_max =
             expect.lost_writes_max.unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });

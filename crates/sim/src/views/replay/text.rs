@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{NodeState, PendingMessage, RecordState, Situation, VersionState, View};
+use super::{HomeHints, MemberView, NodeState, PendingMessage, RecordState, Situation, VersionState, View};
 use crate::views::words::{join, seconds};
 
 /// The maximum number of lines of a list. Longer lists are cut; `--json` prints them in full.
@@ -102,18 +102,11 @@ impl fmt::Display for NodeState {
         if let Some(record) = record {
             record.fmt(f)?;
         }
-        for total in hints {
-            let keys = if total.keys == 1 { "key" } else { "keys" };
-            writeln!(
-                f,
-                "    hints     {} {keys}, {} bytes for {} in all",
-                total.keys, total.bytes, total.home
-            )?;
+        for HomeHints { home, keys, bytes } in hints {
+            let noun = if *keys == 1 { "key" } else { "keys" };
+            writeln!(f, "    hints     {keys} {noun}, {bytes} bytes for {home} in all")?;
         }
-        if let Some(view) = view {
-            view.fmt(f)?;
-        }
-        Ok(())
+        view.as_ref().map_or(Ok(()), |view| view.fmt(f))
     }
 }
 
@@ -152,16 +145,16 @@ impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let serves = if self.serves { "takes part" } else { "takes NO part" };
         let phase = self.phase.as_ref().map(|phase| format!(", {phase}")).unwrap_or_default();
-        let unusual: Vec<String> = self
-            .members
-            .iter()
-            .filter(|member| member.status != "member" || member.liveness != "alive")
-            .map(|member| match (member.status.as_str(), member.liveness.as_str()) {
-                ("member", liveness) => format!("{} {liveness}", member.node),
-                (status, "alive") => format!("{} {status}", member.node),
-                (status, liveness) => format!("{} {status}, {liveness}", member.node),
-            })
-            .collect();
+        let describe = |member: &MemberView| {
+            let MemberView { node, status, liveness } = member;
+            match (status.as_str(), liveness.as_str()) {
+                ("member", "alive") => None,
+                ("member", _) => Some(format!("{node} {liveness}")),
+                (_, "alive") => Some(format!("{node} {status}")),
+                _ => Some(format!("{node} {status}, {liveness}")),
+            }
+        };
+        let unusual: Vec<String> = self.members.iter().filter_map(describe).collect();
         let unusual = if unusual.is_empty() {
             format!("all {} members alive", self.members.len())
         } else {

@@ -45,8 +45,7 @@ impl fmt::Display for Report {
             count(Counter::Suspicions)
         )?;
         writeln!(f, "faults        {}", self.faults())?;
-        let kept = self.promises.iter().filter(|(_, broken)| broken.count == 0);
-        let kept: Vec<String> = kept.map(|(promise, _)| promise.to_string()).collect();
+        let kept = self.kept_promises();
         writeln!(f, "oracles       {} of {} hold: {}", kept.len(), self.promises.len(), kept.join(" "))?;
         let is_listed =
             |what: &str| kept.iter().any(|promise| what.starts_with(&format!("{promise} broken")));

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::scenario::Scenario;
 use crate::views::report::{Report, describe_copies};
+use crate::views::trace::recording::{Downtime, Sample};
 use crate::views::trace::{
     Lane, MessageOutcome, MessagePurpose, MessageTrace, Recording, RequestTrace, Step, request_name,
 };
@@ -95,6 +96,7 @@ impl Texts {
 }
 
 /// Assigns numbers to everything that rows refer to.
+#[derive(Default)]
 struct Tables {
     lanes: Vec<Lane>,
     keys: BTreeMap<Key, i64>,
@@ -117,9 +119,7 @@ impl Tables {
             lanes: recording.lanes(),
             keys: keys.into_iter().cloned().zip(0..).collect(),
             requests: recording.requests.iter().map(|trace| trace.request).zip(0..).collect(),
-            kinds: Texts::default(),
-            whats: Texts::default(),
-            texts: Texts::default(),
+            ..Self::default()
         }
     }
 
@@ -209,7 +209,7 @@ impl PageHead {
             verdict: report.verdict.clone(),
             summary: report.summary(),
             findings: findings(report),
-            kept: kept_promises(report),
+            kept: report.kept_promises(),
             expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
             counters: report.counters.iter().map(|(counter, count)| (counter.name(), *count)).collect(),
         }
@@ -225,12 +225,8 @@ pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String>
     let mut keys: Vec<(i64, String)> =
         tables.keys.iter().map(|(key, index)| (*index, key.to_string())).collect();
     keys.sort_unstable();
-    let order = |is_first: fn(&Lane) -> bool| {
-        let lanes = tables.lanes.iter().zip(0..).filter(move |(lane, _)| is_first(lane));
-        lanes.map(|(_, index)| index).collect::<Vec<u32>>()
-    };
-    let clients = order(|lane| matches!(lane, Lane::Client(_)));
-    let mut nodes = order(|lane| matches!(lane, Lane::Node(_)));
+    let clients = (0..recording.clients).map(|client| tables.lane(Lane::Client(client)));
+    let mut nodes: Vec<u32> = (0..recording.nodes).collect();
     // Nodes without a recording have the last lanes.
     nodes.sort_by_key(|lane| recording.names.get(*lane as usize));
     let fault = |fault: &crate::views::trace::FaultTrace| FaultRow {
@@ -239,29 +235,22 @@ pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String>
         until: fault.until_ns,
         nodes: fault.nodes.iter().map(|number| tables.lane(Lane::Node(number - 1))).collect(),
     };
+    let down = |down: &Downtime| {
+        (tables.lane(Lane::Node(down.node)), down.from_ns, down.until_ns.map_or(-1, |at| at as i64))
+    };
+    let sample = |sample: &Sample| (sample.at_ns, sample.hints.iter().sum(), sample.siblings_max);
     let data = Data {
         head,
         begin: recording.begin_ns,
         end: recording.end_ns,
         peace: recording.peace_ns.map_or(-1, |at| at as i64),
         lanes: tables.lanes.iter().map(|lane| recording.lane_name(*lane)).collect(),
-        draw_order: clients.into_iter().chain(nodes).collect(),
+        draw_order: clients.chain(nodes).collect(),
         keys: keys.into_iter().map(|(_, key)| key).collect(),
         talks: MessagePurpose::ALL.iter().map(|purpose| purpose.name()).collect(),
         faults: recording.faults.iter().map(fault).collect(),
-        downs: recording
-            .downs
-            .iter()
-            .map(|down| {
-                let until = down.until_ns.map_or(-1, |at| at as i64);
-                (tables.lane(Lane::Node(down.node)), down.from_ns, until)
-            })
-            .collect(),
-        samples: recording
-            .samples
-            .iter()
-            .map(|sample| (sample.at_ns, sample.hints.iter().sum(), sample.siblings_max))
-            .collect(),
+        downs: recording.downs.iter().map(down).collect(),
+        samples: recording.samples.iter().map(sample).collect(),
         requests: recording.requests.iter().map(|trace| tables.request(trace)).collect(),
         names: recording.requests.iter().map(|trace| request_name(trace.request)).collect(),
         messages,
@@ -275,23 +264,13 @@ pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String>
 }
 
 fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
-    let mut found = Vec::new();
-    let mut add_group = |title: String, sentences: Vec<String>| {
-        if !sentences.is_empty() {
-            found.push((title, sentences));
-        }
-    };
-    add_group(format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone());
+    let mut found = vec![(format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone())];
     for (promise, broken) in report.promises.iter().filter(|(_, broken)| broken.count > 0) {
-        add_group(format!("{promise}: broken {} times", broken.count), broken.examples.clone());
+        found.push((format!("{promise}: broken {} times", broken.count), broken.examples.clone()));
     }
     let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));
-    add_group("Replicas differ".into(), report.diverged.iter().map(differs).collect());
-    add_group("Unfinished".into(), report.unfinished.clone());
+    found.push(("Replicas differ".into(), report.diverged.iter().map(differs).collect()));
+    found.push(("Unfinished".into(), report.unfinished.clone()));
+    found.retain(|(_, sentences)| !sentences.is_empty());
     found
-}
-
-fn kept_promises(report: &Report) -> Vec<String> {
-    let kept = report.promises.iter().filter(|(_, broken)| broken.count == 0);
-    kept.map(|(promise, _)| promise.to_string()).collect()
 }
