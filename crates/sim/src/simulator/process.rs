@@ -7,9 +7,9 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, RepairMechanisms};
+use cartwheel_core::{Config, Input, Key, Node, Outbox, RepairMechanisms, Status};
 
-use super::device::Device;
+use super::device::{Device, latency_of};
 use super::listings::indexer;
 use super::{Event, NodeEvent, Simulator};
 use crate::scenario::{Counter, Scenario, Span};
@@ -24,7 +24,7 @@ const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
 
 #[derive(Debug)]
 pub(crate) struct Process {
-    config: Config,
+    pub config: Config,
     /// The number of starts of the process. Events that were scheduled for an earlier start are ignored.
     pub starts: u32,
     /// The protocol core, or `None` while the node is down.
@@ -41,7 +41,7 @@ pub(crate) struct Process {
     pub crash_loop_until_ns: u64,
     pub disk_errors: DiskErrors,
     /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
-    copies: Vec<(u64, Disk)>,
+    pub copies: Vec<(u64, Disk)>,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub(super) device: Device,
     /// The time at which the disk has applied all updates that were submitted so far.
@@ -150,16 +150,20 @@ impl Process {
         is_up.then(|| self.started_ns.max(self.paused_until_ns))
     }
 
+    /// Returns the status of the node, or `None` while it is down.
+    pub fn status(&self) -> Option<Status<'_>> {
+        self.node.as_ref().map(Node::status)
+    }
+
     pub fn is_gone(&self) -> bool {
-        let status = |node: &Node| node.status().cluster().status(node.status().node());
-        let has_left = |node: &Node| status(node).is_some_and(MemberStatus::is_gone);
-        !self.exists || self.node.as_ref().is_some_and(has_left)
+        let own = self.status().and_then(|status| status.cluster().status(status.node()));
+        !self.exists || own.is_some_and(MemberStatus::is_gone)
     }
 
     /// Checks whether the node runs and takes part in the cluster: it is not starting, and its disk is not an old copy.
     pub fn takes_part(&self, now_ns: u64) -> bool {
         let now = self.clock.read(now_ns).monotonic;
-        self.node.as_ref().is_some_and(|node| node.status().held_back(now).is_none())
+        self.status().is_some_and(|status| status.held_back(now).is_none())
     }
 
     /// Returns the time since which the process has run without a pause and without read or write errors.
@@ -175,36 +179,10 @@ impl Process {
         Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions())
     }
 
-    /// Copies the disk, for faults that restore an old copy later.
-    pub fn copy_disk(&mut self, at_ns: u64) {
-        self.copies.push((at_ns, self.disk.snapshot()));
-    }
-
     /// Returns the newest copy of the disk that was made at `at_ns` or earlier, or else the oldest copy.
     pub fn copy_of(&self, at_ns: u64) -> Option<Disk> {
         let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
         taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
-    }
-
-    pub fn config(&self) -> &Config {
-        &self.config
-    }
-
-    /// Gives the store a new id if the disk has lost data and noticed it. The function returns whether it did.
-    fn renew_store(&mut self) -> bool {
-        let has_lost_data = self.disk.has_lost_data();
-        if has_lost_data {
-            self.disk.renew_store(StoreId(self.store_ids.bits()));
-        }
-        has_lost_data
-    }
-
-    fn boot(&mut self, seed: [u8; 32]) -> Boot {
-        self.starts += 1;
-        self.device = Device::default();
-        self.disk_free_at = 0;
-        (self.timer_at, self.timer_for) = (None, None);
-        self.disk.next_boot(seed)
     }
 }
 
@@ -248,14 +226,18 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
 
 impl Simulator<'_> {
     pub(super) fn start(&mut self, node: u32) {
-        if self.processes[node as usize].renew_store() {
+        let process = &mut self.processes[node as usize];
+        if process.disk.has_lost_data {
+            process.disk.renew_store(StoreId(process.store_ids.bits()));
             self.count(Counter::StoresRenewed);
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
-        let streams = self.streams;
         let process = &mut self.processes[node as usize];
-        let seed = streams.seed(Component::Boot { node, at_ns: self.now });
-        let boot = process.boot(seed);
+        let boot = process.disk.next_boot(self.streams.seed(Component::Boot { node, at_ns: self.now }));
+        process.starts += 1;
+        process.device = Device::default();
+        process.disk_free_at = 0;
+        (process.timer_at, process.timer_for) = (None, None);
         process.started_ns = self.now;
         process.paused_until_ns = 0;
         process.down_until_ns = 0;
@@ -273,16 +255,16 @@ impl Simulator<'_> {
         }
         process.node = Some(core);
         self.execute_outputs(node, &mut outbox);
-        let commits = self.processes[node as usize].disk.commits();
+        let commits = self.processes[node as usize].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
-        if self.processes[node as usize].disk.durable_commits() < commits {
+        if self.processes[node as usize].disk.log.known_synced() < commits {
             self.report_durable_commits(node);
         }
         self.schedule_timer(node);
     }
 
     fn report_durable_commits(&mut self, node: u32) {
-        let commits = self.processes[node as usize].disk.durable_commits();
+        let commits = self.processes[node as usize].disk.log.known_synced();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
     }
 
@@ -308,8 +290,7 @@ impl Simulator<'_> {
         }
         (process.timer_at, process.timer_for) = (None, None);
         let now = process.clock.read(self.now).monotonic;
-        let due = process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now);
-        if due {
+        if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
             self.handle(node, Input::Timeout);
         } else {
             self.schedule_timer(node);
@@ -328,20 +309,17 @@ impl Simulator<'_> {
     /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
     #[inline(always)]
     pub(super) fn submit(&mut self, node: u32, request: StorageRequest) {
-        let spec = &self.scenario.disk;
-        if spec.device.is_some() {
+        if self.scenario.disk.device.is_some() {
             return self.enqueue(node, request);
         }
-        let mut draws = self.storage_draws(node, &request.op);
+        let took =
+            latency_of(&self.scenario.disk, &request.op).sample(&mut self.storage_draws(node, &request.op));
         let process = &mut self.processes[node as usize];
-        let at = match &request.op {
-            StorageOp::SaveCluster { .. } => self.now + spec.sync.sample(&mut draws),
-            StorageOp::Apply { .. } => {
-                let took = spec.write.sample(&mut draws);
-                process.disk_free_at = process.disk_free_at.max(self.now) + took;
-                process.disk_free_at
-            }
-            _ => self.now + spec.read.sample(&mut draws),
+        let at = if let StorageOp::Apply { .. } = request.op {
+            process.disk_free_at = process.disk_free_at.max(self.now) + took;
+            process.disk_free_at
+        } else {
+            self.now + took
         };
         self.queue.push(at, Event::Storage { node, start: process.starts, request });
     }
@@ -439,7 +417,7 @@ impl Simulator<'_> {
 
     /// Writes the next batch to the journal. It returns whether a sync of the batch has to be scheduled.
     pub(super) fn write_batch(&mut self, node: u32) -> bool {
-        let written = self.processes[node as usize].disk.begin_sync();
+        let written = self.processes[node as usize].disk.log.write();
         written.unwrap_or_else(|_| {
             self.crash(node, DISK_FAILURE_DOWNTIME);
             false
@@ -456,7 +434,7 @@ impl Simulator<'_> {
         if fails {
             self.count(Counter::SyncErrors);
         }
-        let Ok(through) = self.processes[node as usize].disk.end_sync(fails) else {
+        let Ok(through) = self.processes[node as usize].disk.log.sync(fails) else {
             return self.crash(node, DISK_FAILURE_DOWNTIME);
         };
         self.finish_job(node);

@@ -36,29 +36,23 @@ pub struct PlacementOracle {
 impl PlacementOracle {
     /// `node` changes to another ring version. Checks that version if it is new.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let process = &snapshot.processes[node.0 as usize - 1];
-        let Some(cluster) = process.node.as_ref().map(|node| node.status().cluster()) else { return };
+        let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
         let version = cluster.ring.version();
         if version.epoch.0 == 0 || !self.checked.insert(version) {
             return;
         }
         let homes = cluster.ring.next_homes().unwrap_or(cluster.ring.homes());
-        let is_spread = has_distinct_homes(&cluster.ring, snapshot.n);
-        let spread = (!is_spread).then(|| "a partition has fewer homes than N".to_string());
         if version.epoch == RingEpoch::FIRST {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
-        let problem = spread
-            .or_else(|| {
-                let is_copying = cluster.ring.phase() == Some(Phase::Copying);
-                is_copying.then(|| find_non_member(cluster, homes)).flatten()
-            })
+        let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
+        let is_uneven = imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster);
+        let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
+            .then(|| "a partition has fewer homes than N".to_string())
+            .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
             .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
             .or_else(|| {
-                let imbalance = imbalance(homes);
-                let is_uneven = imbalance > self.first_imbalance.max(IMBALANCE_MAX);
-                (is_uneven && has_equal_shares(cluster))
-                    .then(|| format!("one node keeps {imbalance} partitions more than another one"))
+                is_uneven.then(|| format!("one node keeps {imbalance} partitions more than another one"))
             });
         if let Some(problem) = problem {
             let at = seconds(snapshot.at_ns);
@@ -71,10 +65,8 @@ impl PlacementOracle {
     /// Checks at the end of a run that each record is at one of its homes. `ring` is the final ring of all nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         for (node, process) in (0..).map(name).zip(snapshot.processes) {
-            let status = process.node.as_ref().map(|running| running.status());
-            let is_gone = status
-                .is_none_or(|status| status.cluster().status(node).is_none_or(|status| status.is_gone()));
-            if !process.exists || is_gone {
+            let status = process.status().and_then(|status| status.cluster().status(node));
+            if !process.exists || status.is_none_or(|status| status.is_gone()) {
                 continue;
             }
             let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
