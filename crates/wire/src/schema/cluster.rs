@@ -91,37 +91,26 @@ schema! {
 
     /// The latest boot of a store.
     message Boot { store: fixed64 = 1, number: uint64 = 2, lives: repeated fixed64 = 3 }
-}
 
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Ring {
-    #[prost(uint64, tag = "1")]
-    pub epoch: u64,
-    /// The current and the next owners. Other fields refer to an owner by its position in this list, counted from 0. This saves
-    /// space, because a ring has many partitions but few owners.
-    #[prost(fixed64, repeated, tag = "2")]
-    pub nodes: Vec<u64>,
-    #[prost(uint32, repeated, tag = "3")]
-    pub owners: Vec<u32>,
-    #[prost(message, optional, tag = "4")]
-    pub next: Option<NextOwners>,
-    /// If this is not 0, it is the number of partitions, and `owners` contains all homes of the first partition, then
-    /// those of the second one, and so on. The same applies to the next owners. Otherwise, `owners` contains one node
-    /// per partition. Releases that do not know this field conclude that the ring belongs to another cluster.
-    #[prost(uint32, tag = "5")]
-    pub partitions: u32,
-}
+    message Ring {
+        epoch: uint64 = 1,
+        /// The current and the next owners. Other fields refer to an owner by its position in this list, counted from 0. This saves
+        /// space, because a ring has many partitions but few owners.
+        nodes: repeated fixed64 = 2,
+        owners: repeated uint32 = 3,
+        next: Option<NextOwners> = 4,
+        /// If this is not 0, it is the number of partitions, and `owners` contains all homes of the first partition, then
+        /// those of the second one, and so on. The same applies to the next owners. Otherwise, `owners` contains one node
+        /// per partition. Releases that do not know this field conclude that the ring belongs to another cluster.
+        partitions: uint32 = 5,
+    }
 
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct NextOwners {
-    /// The code of the phase.
-    #[prost(uint32, tag = "1")]
-    pub phase: u32,
-    #[prost(uint32, repeated, tag = "2")]
-    pub owners: Vec<u32>,
-}
+    message NextOwners {
+        /// The code of the phase.
+        phase: uint32 = 1,
+        owners: repeated uint32 = 2,
+    }
 
-schema! {
     message StagedChanges {
         count: uint64 = 1,
         by: fixed64 = 2,

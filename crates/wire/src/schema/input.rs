@@ -142,21 +142,14 @@ schema! {
     message Entries { changes: Vec<Entry> = 1 }
 
     message Commit { shown: Option<Plan> = 1 }
-}
 
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Plan {
-    #[prost(message, repeated, tag = "1")]
-    pub changes: Vec<StagedChange>,
-    #[prost(fixed64, repeated, tag = "2")]
-    pub before: Vec<u64>,
-    #[prost(fixed64, repeated, tag = "3")]
-    pub after: Vec<u64>,
-    /// This is absent in recordings of releases whose rings contain only owners.
-    #[prost(message, optional, tag = "4")]
-    pub ring: Option<Ring>,
-}
+    message Plan {
+        changes: Vec<StagedChange> = 1,
+        before: repeated fixed64 = 2,
+        after: repeated fixed64 = 3,
+        /// This is absent in recordings of releases whose rings contain only owners.
+        ring: Option<Ring> = 4,
+    }
 
-schema! {
     message Bucket { bucket_type: bytes = 1, name: bytes = 2 }
 }
