@@ -72,6 +72,17 @@ macro_rules! convert {
     };
 }
 
+/// Converts a struct to a message with the same fields, and back. The list is that in the brackets of `convert`.
+macro_rules! same_fields {
+    ($core:ident = $wire:path [$($field:ident $(: $name:literal)?),*]) => {
+        convert! {
+            required $core = $wire {
+                [$($field $(: $name)?),*] {$core { $($field),* }} = {$wire { $($field),* }}
+            }
+        }
+    };
+}
+
 /// Makes a message or a choice the type of a field, based on `From` and `TryFrom`. The function [`required`] or
 /// [`required_choice`] returns the error for a missing one.
 macro_rules! wire {

@@ -116,12 +116,7 @@ convert! {
     }
 }
 
-convert! {
-    required RingVersion = schema::RingVersion {
-        [epoch, fingerprint] {RingVersion { epoch, fingerprint }}
-            = {schema::RingVersion { epoch, fingerprint }}
-    }
-}
+same_fields! { RingVersion = schema::RingVersion [epoch, fingerprint] }
 
 convert! {
     required Progress = schema::Progress {

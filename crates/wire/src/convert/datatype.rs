@@ -288,8 +288,4 @@ convert! {
 
 codes!("kind of field", FieldKind: Counter, Register, Map, Flag, Set);
 
-convert! {
-    required Field = schema::Field {
-        [name, kind] {Field { name, kind }} = {schema::Field { name, kind }}
-    }
-}
+same_fields! { Field = schema::Field [name, kind] }

@@ -96,11 +96,7 @@ convert! {
     }
 }
 
-convert! {
-    required AdminRequest = schema::AdminRequest {
-        [call, op: "admin_request.op"] {AdminRequest { call, op }} = {schema::AdminRequest { call, op }}
-    }
-}
+same_fields! { AdminRequest = schema::AdminRequest [call, op: "admin_request.op"] }
 
 convert! {
     required_choice AdminOp = schema::AdminOp {

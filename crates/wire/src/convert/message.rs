@@ -195,12 +195,7 @@ convert! {
     }
 }
 
-convert! {
-    required StoreMark = schema::StoreMark {
-        [store, boot, commits] {StoreMark { store, boot, commits }}
-            = {schema::StoreMark { store, boot, commits }}
-    }
-}
+same_fields! { StoreMark = schema::StoreMark [store, boot, commits] }
 
 convert! {
     required ReapMessage = Reap {

@@ -7,11 +7,7 @@ use crate::convert::unknown;
 use crate::error::DecodeError;
 use crate::schema::datatype::{self as schema, RefusalKind};
 
-convert! {
-    required Mutation = schema::Mutation {
-        [op: "mutation.op", context] {Mutation { op, context }} = {schema::Mutation { context, op }}
-    }
-}
+same_fields! { Mutation = schema::Mutation [op: "mutation.op", context] }
 
 convert! {
     required_choice Op = schema::Op {
@@ -45,17 +41,9 @@ fn check_depth(op: &schema::MapOp, depth: usize) -> Result<(), DecodeError> {
     })
 }
 
-convert! {
-    required SetOp = schema::SetOp {
-        [adds, removes] {SetOp { adds, removes }} = {schema::SetOp { adds, removes }}
-    }
-}
+same_fields! { SetOp = schema::SetOp [adds, removes] }
 
-convert! {
-    required MapOp = schema::MapOp {
-        [removes, updates] {MapOp { removes, updates }} = {schema::MapOp { removes, updates }}
-    }
-}
+same_fields! { MapOp = schema::MapOp [removes, updates] }
 
 convert! {
     required (Bytes, FieldOp) = schema::FieldUpdate {

@@ -90,12 +90,7 @@ convert! {
     }
 }
 
-convert! {
-    required Change = schema::StateChange {
-        [siblings: "applied.siblings", dot, newly_owed] {Change { siblings, dot, newly_owed }}
-            = {schema::StateChange { siblings, dot, newly_owed }}
-    }
-}
+same_fields! { Change = schema::StateChange [siblings: "applied.siblings", dot, newly_owed] }
 
 convert! {
     required (Key, Siblings) = schema::KeyedRecord {
