@@ -11,7 +11,7 @@
 //! covers too much makes a put replace versions that its writer has never seen. The checksum does not protect against a
 //! malicious client.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cartwheel_core::version::{Context, VersionVector};
 use prost::Message as _;
 
@@ -25,11 +25,7 @@ const HEADER_BYTES: usize = 5;
 /// Encodes a context. The same context always has the same encoding.
 pub fn encode_context(context: &Context) -> Bytes {
     let body = Vector::from(&context.0).encode_to_vec();
-    let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body.len());
-    bytes.extend_from_slice(&[FORMAT]);
-    bytes.extend_from_slice(&checksum(&body).to_le_bytes());
-    bytes.extend_from_slice(&body);
-    bytes.freeze()
+    [&[FORMAT][..], &checksum(&body).to_le_bytes(), &body].concat().into()
 }
 
 /// Decodes the result of [`encode_context`], and checks its checksum.

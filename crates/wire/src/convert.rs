@@ -208,16 +208,16 @@ macro_rules! wrapped {
     ($($type:ident($number:ty)),*) => {$(
         impl Wire<$number> for $type {
             fn to_wire(&self) -> $number {
-                self.0
+                self.0.to_wire()
             }
-            fn from_wire(wire: $number, _: &'static str) -> Result<Self, DecodeError> {
-                Ok(Self(wire))
+            fn from_wire(wire: $number, name: &'static str) -> Result<Self, DecodeError> {
+                Wire::from_wire(wire, name).map(Self)
             }
         }
     )*};
 }
 wrapped!(CallId(u64), NodeId(u64), OpId(u64), StoreId(u64), Ticket(u64), WallTime(u64), RingEpoch(u64));
-wrapped!(Partition(u32));
+wrapped!(Partition(u32), Leaf(u32));
 
 macro_rules! in_halves {
     ($($type:ident: $halves:ident),*) => {$(
@@ -249,15 +249,6 @@ macro_rules! smaller {
     )*};
 }
 smaller!(u8: u32, u16: u32, usize: u64);
-
-impl Wire<u32> for Leaf {
-    fn to_wire(&self) -> u32 {
-        self.0.into()
-    }
-    fn from_wire(wire: u32, name: &'static str) -> Result<Self, DecodeError> {
-        Wire::from_wire(wire, name).map(Self)
-    }
-}
 
 impl Wire<u64> for Duration {
     fn to_wire(&self) -> u64 {

@@ -43,10 +43,9 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
                 uint64::encode(1, &ticket.0, &mut out.bytes);
                 out.put_field(3, |out| {
                     out.put_field(1, |out| put_siblings(out, &change.siblings, Source::Update));
-                    change
-                        .dot
-                        .iter()
-                        .for_each(|dot| message::encode(2, &version::Dot::from(dot), &mut out.bytes));
+                    if let Some(dot) = &change.dot {
+                        message::encode(2, &version::Dot::from(dot), &mut out.bytes);
+                    }
                     change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
                 });
             });

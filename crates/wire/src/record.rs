@@ -77,8 +77,6 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
 
 /// Decodes a disk record. Its values are slices of `bytes`.
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
-    if bytes.len() > RECORD_BYTES_MAX {
-        return Err(DecodeError::TooMany { what: "bytes of a record", max: RECORD_BYTES_MAX });
-    }
+    crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
     schema::Record::decode(bytes)?.try_into()
 }

@@ -9,7 +9,7 @@ use cartwheel_core::membership::{
 };
 use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVersion};
 
-use super::{Wire, decode_list, from_code, nodes, out_of_range, required, required_choice, to_code};
+use super::{Wire, decode_list, nodes, out_of_range, required, required_choice};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{ADDRESS_BYTES_MAX, LIVES_MAX, NAME_BYTES_MAX, PARTITIONS_MAX};
 use crate::schema::NoData;
@@ -17,9 +17,7 @@ use crate::schema::cluster as schema;
 
 codes!("member status", MemberStatus: Joining, Member, Leaving, Left, Removed);
 codes!("departure", Departure: Alive, Dead);
-
-/// The codes are the positions in this list, counted from 1. The order must never change.
-const PHASES: [Phase; 2] = [Phase::Copying, Phase::Switching];
+codes!("phase", Phase: Copying, Switching);
 
 const _: () = assert!(PARTITIONS_MAX == Ring::PARTITIONS_MAX as usize, "the limit is the ring's");
 
@@ -37,8 +35,9 @@ convert! {
             decode {
                 let members = decode_list("members", required("cluster.members", members)?, decode_member)?;
                 let n = u8::from_wire(n, "cluster.n")?;
-                let props = props::decode_all(props.unwrap_or_default(), n)?;
-                let types = props::decode_all_types(types.unwrap_or_default(), n)?;
+                let decode_props = |written| props::decode_checked(written, n);
+                let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
+                let types = decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n))?;
                 let metadata = metadata.unwrap_or_default();
                 let metadata = decode_list("entries kept for drivers", metadata, decode_entry)?;
             }
@@ -123,14 +122,10 @@ convert! {
         [seen: "progress.seen"] {Progress { seen, received }} = {schema::Progress { seen, received }}
             encode { let received = received.iter().map(|partition| partition.0).collect(); }
             decode {
-                check_partitions(&received)?;
+                check_limit("partitions", received.len(), PARTITIONS_MAX)?;
                 let received = received.into_iter().map(Partition).collect();
             }
     }
-}
-
-fn check_partitions<T>(list: &[T]) -> Result<(), DecodeError> {
-    check_limit("partitions", list.len(), PARTITIONS_MAX)
 }
 
 impl From<&Ring> for schema::Ring {
@@ -147,10 +142,8 @@ impl From<&Ring> for schema::Ring {
             nodes: ring.members().iter().map(|node| node.0).collect(),
             owners: positions(ring.homes()),
             partitions: if has_one_home_each { 0 } else { ring.partitions() },
-            next: next.map(|(phase, owners)| schema::NextOwners {
-                phase: to_code(&PHASES, phase),
-                owners: positions(owners),
-            }),
+            next: next
+                .map(|(phase, next)| schema::NextOwners { phase: phase.to_wire(), owners: positions(next) }),
         }
     }
 }
@@ -160,14 +153,11 @@ impl TryFrom<schema::Ring> for Ring {
     fn try_from(ring: schema::Ring) -> Result<Self, DecodeError> {
         let nodes = nodes(ring.nodes)?;
         let owners = decode_owners(&nodes, &ring.owners)?;
-        let next = ring.next.map(|next| {
-            Ok::<_, DecodeError>((
-                from_code("phase", &PHASES, next.phase)?,
-                self::decode_owners(&nodes, &next.owners)?,
-            ))
-        });
+        let decode_next = |schema::NextOwners { phase, owners }| {
+            Ok::<_, DecodeError>((Phase::from_wire(phase, "phase")?, decode_owners(&nodes, &owners)?))
+        };
         let refused = |_| DecodeError::OutOfRange { field: "ring.owners", got: ring.owners.len() as u64 };
-        let (epoch, next) = (RingEpoch(ring.epoch), next.transpose()?);
+        let (epoch, next) = (RingEpoch(ring.epoch), ring.next.map(decode_next).transpose()?);
         match ring.partitions {
             0 => Self::from_parts(epoch, owners, next),
             partitions => Self::from_homes(epoch, partitions, owners, next),
@@ -177,9 +167,7 @@ impl TryFrom<schema::Ring> for Ring {
 }
 
 fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>, DecodeError> {
-    if positions.len() > HOMES_MAX {
-        return Err(DecodeError::TooMany { what: "homes", max: HOMES_MAX });
-    }
+    check_limit("homes", positions.len(), HOMES_MAX)?;
     let owner = |&position: &u32| {
         let node = usize::try_from(position).ok().and_then(|position| nodes.get(position));
         node.copied().ok_or_else(|| out_of_range("owner", position))

@@ -4,6 +4,7 @@ mod op;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use cartwheel_core::datatype::{
     Count, Counter, DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag,
     Hll, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set, State,
@@ -28,8 +29,7 @@ impl From<&DataType> for schema::DataType {
             State::Map(map) => schema::State::Map(positions.encode_map(map)),
             State::Hll(hll) => schema::State::Hll(hll.into()),
             State::GSet(set) => {
-                let element = |value: &bytes::Bytes| schema::Element { value: value.clone(), dots: vec![] };
-                schema::State::GSet(set.iter().map(element).collect())
+                schema::State::GSet(set.iter().map(|it| positions.encode_element(it, [])).collect())
             }
         };
         let deferred = value.deferred();
@@ -139,12 +139,12 @@ impl ClockPositions<'_> {
         decode_list("counts", counter, count).map(Counter)
     }
 
+    fn encode_element<'b>(&self, value: &Bytes, dots: impl IntoIterator<Item = &'b Dot>) -> schema::Element {
+        schema::Element { value: value.clone(), dots: self.encode_dots(dots) }
+    }
+
     fn encode_set(&self, Set(elements): &Set) -> schema::Elements {
-        let element = |(value, dots): (&bytes::Bytes, &DotSet)| schema::Element {
-            value: value.clone(),
-            dots: self.encode_dots(dots.dots()),
-        };
-        elements.iter().map(element).collect()
+        elements.iter().map(|(value, dots)| self.encode_element(value, dots.dots())).collect()
     }
 
     fn decode_set(&self, set: schema::Elements) -> Result<Set, DecodeError> {
@@ -153,11 +153,7 @@ impl ClockPositions<'_> {
     }
 
     fn encode_register(&self, Register(values): &Register) -> schema::Elements {
-        let element = |(dot, value): (&Dot, &bytes::Bytes)| schema::Element {
-            value: value.clone(),
-            dots: self.encode_dots([dot]),
-        };
-        values.iter().map(element).collect()
+        values.iter().map(|(dot, value)| self.encode_element(value, [dot])).collect()
     }
 
     fn decode_register(&self, register: schema::Elements) -> Result<Register, DecodeError> {
@@ -176,9 +172,7 @@ impl ClockPositions<'_> {
             presence: self.encode_dots(entry.presence.dots()),
             value: Some(match &entry.value {
                 FieldValue::Counter(counter) => schema::FieldValue::Counter(self.encode_counter(counter)),
-                FieldValue::Register(register) => {
-                    schema::FieldValue::Register(self.encode_register(register))
-                }
+                FieldValue::Register(values) => schema::FieldValue::Register(self.encode_register(values)),
                 FieldValue::Map(map) => schema::FieldValue::Map(self.encode_map(map)),
                 FieldValue::Flag(Flag(dots)) => {
                     schema::FieldValue::Flag(schema::Dots { dots: self.encode_dots(dots.dots()) })
@@ -217,8 +211,8 @@ impl From<&Hll> for schema::Hll {
         });
         Self {
             precision: hll.precision().into(),
-            dense: if few { bytes::Bytes::new() } else { bytes::Bytes::copy_from_slice(registers) },
-            sparse: if few { sparse.collect() } else { bytes::Bytes::new() },
+            dense: if few { Bytes::new() } else { Bytes::copy_from_slice(registers) },
+            sparse: if few { sparse.collect() } else { Bytes::new() },
         }
     }
 }

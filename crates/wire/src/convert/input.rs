@@ -150,12 +150,12 @@ fn decode_type(written: WrittenProps) -> Result<(Vec<u8>, Props), DecodeError> {
 }
 
 fn encode_plan(plan: &Plan) -> schema::Plan {
-    let nodes = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+    let changes = plan.changes.iter().map(encode_staged).collect();
     schema::Plan {
-        changes: plan.changes.iter().map(encode_staged).collect(),
-        before: nodes(&plan.before),
-        after: nodes(&plan.after),
-        ring: Some((&plan.ring).into()),
+        changes,
+        before: plan.before.to_wire(),
+        after: plan.after.to_wire(),
+        ring: plan.ring.to_wire(),
     }
 }
 

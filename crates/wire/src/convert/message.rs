@@ -155,21 +155,16 @@ convert! {
     }
 }
 
-impl From<&TreeNode> for schema::TreeNode {
-    fn from(node: &TreeNode) -> Self {
-        Self { level: node.level().into(), index: node.index().into() }
+convert! {
+    required TreeNode = schema::TreeNode {
+        [] {node} = {schema::TreeNode { level, index }}
+            encode { let (level, index) = (node.level().into(), node.index().into()); }
+            decode {
+                let node = TreeNode::new(Wire::from_wire(level, "level")?, Wire::from_wire(index, "index")?);
+                let node = node.ok_or_else(|| out_of_range("index", index))?;
+            }
     }
 }
-
-impl TryFrom<schema::TreeNode> for TreeNode {
-    type Error = DecodeError;
-    fn try_from(node: schema::TreeNode) -> Result<Self, DecodeError> {
-        let (level, index) = (Wire::from_wire(node.level, "level")?, Wire::from_wire(node.index, "index")?);
-        Self::new(level, index).ok_or_else(|| out_of_range("index", node.index))
-    }
-}
-
-wire!(required TreeNode = schema::TreeNode);
 
 convert! {
     required MembershipMessage = Membership {

@@ -70,20 +70,13 @@ convert! {
     }
 }
 
-impl From<&Siblings> for schema::Siblings {
-    fn from(siblings: &Siblings) -> Self {
-        siblings.versions().iter().map(Into::into).collect()
+convert! {
+    required Siblings = schema::Siblings {
+        [] {siblings} = {versions}
+            encode { let versions = siblings.versions().iter().map(Into::into).collect(); }
+            decode { let siblings = Siblings::from_versions(Wire::from_wire(versions, "siblings")?); }
     }
 }
-
-impl TryFrom<schema::Siblings> for Siblings {
-    type Error = DecodeError;
-    fn try_from(siblings: schema::Siblings) -> Result<Self, DecodeError> {
-        Wire::from_wire(siblings, "siblings").map(Self::from_versions)
-    }
-}
-
-wire!(required Siblings = schema::Siblings);
 
 convert! {
     required Record = schema::Record {

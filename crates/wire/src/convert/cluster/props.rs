@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, Register};
@@ -7,8 +5,6 @@ use cartwheel_core::{Key, Quorum};
 
 use crate::convert::{Wire, decode_list, out_of_range, required};
 use crate::error::{DecodeError, check_limit};
-use crate::limits::{BUCKETS_MAX, TYPES_MAX};
-use crate::schema::BoundedList;
 use crate::schema::cluster::{OpaqueProperty, WrittenProps, WrittenType};
 
 codes!("datatype", Datatype: Counter, Set, Map, Gset, Hll);
@@ -62,26 +58,14 @@ fn copy(name: &[u8]) -> Bytes {
     Bytes::copy_from_slice(name)
 }
 
-/// Decodes the properties of all buckets, in a cluster with N = `n`. It refuses properties that no request could meet,
+pub(super) fn decode_type(written: WrittenType, n: u8) -> Result<(Vec<u8>, BucketType), DecodeError> {
+    let (bucket, props) = decode_checked(required("type.props", written.props)?, n)?;
+    Ok((bucket.name, BucketType { is_active: written.is_active, props }))
+}
+
+/// Decodes the properties of a bucket, in a cluster with N = `n`. It refuses properties that no request could meet,
 /// because no node would have accepted them.
-pub(super) fn decode_all(
-    written: BoundedList<WrittenProps, BUCKETS_MAX>,
-    n: u8,
-) -> Result<BTreeMap<Bucket, Register<Props>>, DecodeError> {
-    decode_list("buckets with properties", written, |written| decode_checked(written, n))
-}
-
-pub(super) fn decode_all_types(
-    written: BoundedList<WrittenType, TYPES_MAX>,
-    n: u8,
-) -> Result<BTreeMap<Vec<u8>, BucketType>, DecodeError> {
-    decode_list("bucket types", written, |WrittenType { props, is_active }| {
-        let (bucket, props) = decode_checked(required("type.props", props)?, n)?;
-        Ok((bucket.name, BucketType { is_active, props }))
-    })
-}
-
-fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>), DecodeError> {
+pub(super) fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>), DecodeError> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
     props.check(n).map_err(|_| out_of_range("props", props.n_val.unwrap_or(n).into()))?;
