@@ -9,32 +9,12 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::Key;
 
 use crate::error::DecodeError;
-use crate::key::{put_part, take_part};
+use crate::key::{decode_parts, put_part};
 use crate::limits::{DISK_KEY_BYTES_MAX, TERM_BYTES_MAX};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IndexKey<'a> {
-    pub bucket_type: &'a [u8],
-    pub bucket: &'a [u8],
-    /// The name of the index. It is empty for the entry that records the existence of the key.
-    pub field: &'a [u8],
-    pub term: &'a [u8],
-    pub key: &'a [u8],
-}
-
-impl<'a> IndexKey<'a> {
-    pub fn existence(key: &'a Key) -> Self {
-        Self::of(key, b"", b"")
-    }
-
-    pub fn of(key: &'a Key, field: &'a [u8], term: &'a [u8]) -> Self {
-        Self { bucket_type: key.bucket_type(), bucket: key.bucket(), field, term, key: key.key() }
-    }
-
-    pub fn encode(&self) -> Bytes {
-        let Self { bucket_type, bucket, field, term, key } = *self;
-        index_prefix(&[bucket_type, bucket, field, term, key])
-    }
+/// Encodes the entry of `key` in the index `field`. The entry for the existence of a key has an empty `field` and `term`.
+pub fn encode_index_key(key: &Key, field: &[u8], term: &[u8]) -> Bytes {
+    index_prefix(&[key.bucket_type(), key.bucket(), field, term, key.key()])
 }
 
 /// Returns the common prefix of all disk keys that begin with these parts.
@@ -48,12 +28,8 @@ pub fn index_prefix(parts: &[&[u8]]) -> Bytes {
 
 /// Decodes the disk key of an index entry. The function returns its parts in this order: bucket type, bucket, index,
 /// term, key.
-pub fn decode_index_key(mut bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
-    let mut parts: [Vec<u8>; 5] = Default::default();
-    for part in &mut parts {
-        *part = take_part(&mut bytes)?;
-    }
-    if bytes.is_empty() { Ok(parts) } else { Err(DecodeError::Key("bytes after its end")) }
+pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
+    decode_parts(bytes)
 }
 
 /// Checks whether the store can hold this index entry. Client APIs refuse entries that are too long, because the storage engine
@@ -78,10 +54,7 @@ mod tests {
                 parts.map(|part| part.iter().map(|it| [0, 1, 2, 0xff][usize::from(it % 4)]).collect::<Vec<u8>>())
             };
             let (a, b) = (few(a), few(b));
-            let encoded = |parts: &[Vec<u8>; 5]| {
-                let [bucket_type, bucket, field, term, key] = parts;
-                IndexKey { bucket_type, bucket, field, term, key }.encode()
-            };
+            let encoded = |parts: &[Vec<u8>; 5]| index_prefix(&parts.each_ref().map(Vec::as_slice));
             let (x, y) = (encoded(&a), encoded(&b));
             x.cmp(&y) == a.cmp(&b) && decode_index_key(&x).as_ref() == Ok(&a)
         }
@@ -90,10 +63,10 @@ mod tests {
     #[test]
     fn the_format_is_frozen() {
         let key = Key::new(b"carts", b"a\0b");
-        let entry = IndexKey::of(&key, b"n_int", b"7").encode();
+        let entry = encode_index_key(&key, b"n_int", b"7");
         assert_eq!(&entry[..], b"default\0\x01carts\0\x01n_int\0\x017\0\x01a\0\xffb\0\x01");
         assert_eq!(
-            &IndexKey::existence(&key).encode()[..],
+            &encode_index_key(&key, b"", b"")[..],
             b"default\0\x01carts\0\x01\0\x01\0\x01a\0\xffb\0\x01"
         );
     }

@@ -35,14 +35,9 @@ pub fn encode_key(key: &Key) -> Bytes {
 }
 
 pub fn decode_key(bytes: &[u8]) -> Result<Key, DecodeError> {
-    let (token, mut rest) =
+    let (token, rest) =
         bytes.split_first_chunk::<TOKEN_BYTES>().ok_or(DecodeError::Key("shorter than a token"))?;
-    let bucket_type = take_part(&mut rest)?;
-    let bucket = take_part(&mut rest)?;
-    let key = take_part(&mut rest)?;
-    if !rest.is_empty() {
-        return Err(DecodeError::Key("bytes after its end"));
-    }
+    let [bucket_type, bucket, key] = decode_parts(rest)?;
     check_parts([&bucket_type, &bucket, &key])?;
     let key = Key::typed(&bucket_type, &bucket, &key);
     let stored = u64::from_be_bytes(*token);
@@ -65,27 +60,23 @@ pub fn put_part(bytes: &mut BytesMut, part: &[u8]) {
     bytes.put_slice(&[ESCAPE, END]);
 }
 
-/// Decodes the first part in `rest`, and removes it from there.
-pub fn take_part(rest: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
-    let mut part = Vec::new();
-    loop {
-        match **rest {
-            [ESCAPE, ZERO, ref after @ ..] => {
-                part.push(ESCAPE);
-                *rest = after;
-            }
-            [ESCAPE, END, ref after @ ..] => {
-                *rest = after;
-                return Ok(part);
-            }
-            [ESCAPE, ..] => return Err(DecodeError::Key("an unknown escape")),
-            [byte, ref after @ ..] => {
-                part.push(byte);
-                *rest = after;
-            }
-            [] => return Err(DecodeError::Key("a part without an end")),
+/// Decodes bytes that consist of exactly `N` parts.
+pub fn decode_parts<const N: usize>(mut bytes: &[u8]) -> Result<[Vec<u8>; N], DecodeError> {
+    let mut parts = [const { Vec::new() }; N];
+    for part in &mut parts {
+        while !bytes.starts_with(&[ESCAPE, END]) {
+            let (byte, rest) = match bytes {
+                [ESCAPE, ZERO, rest @ ..] => (ESCAPE, rest),
+                [ESCAPE, ..] => return Err(DecodeError::Key("an unknown escape")),
+                [byte, rest @ ..] => (*byte, rest),
+                [] => return Err(DecodeError::Key("a part without an end")),
+            };
+            part.push(byte);
+            bytes = rest;
         }
+        bytes = &bytes[2..];
     }
+    if bytes.is_empty() { Ok(parts) } else { Err(DecodeError::Key("bytes after its end")) }
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{decode_context, encode_context};
 pub use datatype::{decode_data_type, encode_data_type};
 pub use error::{DecodeError, EncodeError};
-pub use index::{IndexKey, decode_index_key, index_key_fits, index_prefix};
+pub use index::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 pub use input::{
     decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, put_input,
 };

@@ -20,7 +20,7 @@ use cartwheel_core::coverage::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query,
 use cartwheel_core::membership::Bucket;
 use cartwheel_core::replica::Record;
 use cartwheel_core::storage::StorageError;
-use cartwheel_wire::{IndexKey, decode_index_key, index_key_fits, index_prefix};
+use cartwheel_wire::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 
 use super::{Engine, RecordChange, decode_stored, index_hints};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot};
@@ -59,13 +59,13 @@ impl Indexing {
     /// left out. Client APIs refuse such entries.
     fn entries(self, key: &Key, record: Option<&Record>) -> BTreeSet<Bytes> {
         let Some(record) = record.filter(|record| record.siblings.is_found()) else { return BTreeSet::new() };
-        let mut entries: BTreeSet<Bytes> = [IndexKey::existence(key).encode()].into();
+        let mut entries: BTreeSet<Bytes> = [encode_index_key(key, b"", b"")].into();
         for (field, term) in index_entries(&record.siblings, self.indexer) {
             if field.is_empty() || !index_key_fits(key, &field, &term) {
                 tracing::error!(%key, bytes = term.len(), "left out an index entry that is too long");
                 continue;
             }
-            entries.insert(IndexKey::of(key, &field, &term).encode());
+            entries.insert(encode_index_key(key, &field, &term));
         }
         entries
     }
