@@ -1,5 +1,6 @@
 //! Reads a segment, even if parts of it are damaged.
 
+use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -45,9 +46,8 @@ pub struct Segment {
     at: usize,
     /// The large values up to `at`. `None`: the segment has format 1.
     values: Option<ReadValues>,
-    /// The remaining inputs of the last frame, in reverse order.
-    remaining: Vec<(u64, RecordedInput)>,
-    has_ended: bool,
+    /// The remaining inputs of the last frame.
+    remaining: VecDeque<(u64, RecordedInput)>,
 }
 
 impl Segment {
@@ -60,10 +60,17 @@ impl Segment {
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let (head, at) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
-        Ok(Self { head, path: path.to_owned(), bytes, at, values, remaining: Vec::new(), has_ended: false })
+        Ok(Self { head, path: path.to_owned(), bytes, at, values, remaining: VecDeque::new() })
     }
+}
 
-    fn next_frame(&mut self) -> Option<Item> {
+impl Iterator for Segment {
+    type Item = Item;
+
+    fn next(&mut self) -> Option<Item> {
+        if let Some((index, input)) = self.remaining.pop_front() {
+            return Some(Item::Input(index, Box::new(input)));
+        }
         let left = self.bytes.len() - self.at;
         let path = self.path.display();
         match format::next(&self.bytes[self.at..]) {
@@ -85,10 +92,8 @@ impl Segment {
                     None => Ok(plain),
                 };
                 match plain.and_then(|plain| decode_entries(self.head.since, plain)) {
-                    Ok((first, heard)) => {
-                        let numbered = (first..).zip(heard);
-                        self.remaining = numbered.collect();
-                        self.remaining.reverse();
+                    Ok((first, inputs)) => {
+                        self.remaining = (first..).zip(inputs).collect();
                         self.next()
                     }
                     Err(error) => {
@@ -100,35 +105,15 @@ impl Segment {
     }
 }
 
-impl Iterator for Segment {
-    type Item = Item;
-
-    fn next(&mut self) -> Option<Item> {
-        if let Some((index, heard)) = self.remaining.pop() {
-            return Some(Item::Input(index, Box::new(heard)));
-        }
-        if self.has_ended {
-            return None;
-        }
-        let item = self.next_frame();
-        self.has_ended = matches!(item, None | Some(Item::Torn(_)));
-        item
-    }
-}
-
 /// Decodes the head at the beginning of a file. The function returns it with the position after it.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
-    let Some(rest) = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1)) else {
-        // After a crash, a new file can end within these bytes.
-        let is_torn = MAGIC.starts_with(bytes);
-        return Err(if is_torn {
-            SegmentError::Head { path: path() }
-        } else {
-            SegmentError::Magic { path: path() }
-        });
-    };
-    let FrameOutcome::Frame(plain, taken) = format::next(rest) else {
+    let frames = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1));
+    // After a crash, a new file can end within the magic bytes.
+    if frames.is_none() && !MAGIC.starts_with(bytes) {
+        return Err(SegmentError::Magic { path: path() });
+    }
+    let Some(FrameOutcome::Frame(plain, taken)) = frames.map(format::next) else {
         return Err(SegmentError::Head { path: path() });
     };
     let head = Head::decode(plain).map_err(|error| SegmentError::Decode { path: path(), error })?;
