@@ -66,11 +66,15 @@ impl Outcome {
 }
 
 /// The node that executes the inputs, until some are missing.
-struct Replay {
+struct Replay<'a> {
     node: Option<Node>,
     out: Outbox,
     digest: OutputDigest,
     until: Option<Instant>,
+    watch: &'a mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
+    /// The number that the next input has, unless some are missing.
+    expected: u64,
+    outcome: Outcome,
 }
 
 /// Executes one boot again, up to the last input at or before `until`. It calls `watch` for each input; `watch` can
@@ -83,132 +87,107 @@ pub fn re_execute(
     until: Option<Instant>,
     watch: &mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
 ) -> (Outcome, Option<Node>) {
-    let mut outcome = Outcome::default();
-    let mut replay = Replay { node: None, out: Outbox::new(), digest: OutputDigest::default(), until };
-    if let Some(birth) = &boot.birth {
-        let node = catch_unwind(AssertUnwindSafe(|| {
-            Node::new(birth.config.clone(), birth.boot.clone(), birth.now, &mut replay.out)
-        }));
-        match node {
-            Ok(node) => replay.node = Some(node),
-            Err(_) => {
-                replay.out.drain().for_each(drop);
-                outcome.notes.push("the core panics at the birth".into());
-            }
-        }
-        if replay.node.is_some() {
-            replay.compare((None, birth.now, None), Some(birth.digest), &mut outcome);
-            if replay.show(birth.now, None, watch).is_break() {
-                return (outcome, replay.node);
-            }
-        }
-    } else {
-        let (name, number) = (&boot.origin.name, boot.origin.boot);
-        outcome.notes.push(format!("{name} boot {number}: its beginning was deleted; it can only be read"));
+    let (out, digest, outcome) = (Outbox::new(), OutputDigest::default(), Outcome::default());
+    let mut replay = Replay { node: None, out, digest, until, watch, expected: boot.first, outcome };
+    if replay.start(boot).is_continue() {
+        _ = boot.segments.iter().try_for_each(|path| replay.execute_segment(path));
     }
-    let mut expected = boot.first;
-    for path in &boot.segments {
-        if replay.execute_segment(path, &mut expected, &mut outcome, watch).is_break() {
-            break;
-        }
-    }
-    (outcome, replay.node)
+    (replay.outcome, replay.node)
 }
 
-impl Replay {
-    fn execute_segment(
-        &mut self,
-        path: &Path,
-        expected: &mut u64,
-        outcome: &mut Outcome,
-        watch: &mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
-    ) -> ControlFlow<()> {
+impl Replay<'_> {
+    /// Creates the node, if the recording contains its start, and compares its first outputs.
+    fn start(&mut self, boot: &BootRecording) -> ControlFlow<()> {
+        let Some(birth) = &boot.birth else {
+            let (name, number) = (&boot.origin.name, boot.origin.boot);
+            let line = format!("{name} boot {number}: its beginning was deleted; it can only be read");
+            return self.note(line);
+        };
+        let new = || Node::new(birth.config.clone(), birth.boot.clone(), birth.now, &mut self.out);
+        self.node = catch_unwind(AssertUnwindSafe(new)).ok();
+        if self.node.is_none() {
+            self.out.drain().for_each(drop);
+            return self.note("the core panics at the birth".into());
+        }
+        self.compare(None, birth.now, None, Some(birth.digest));
+        self.show(birth.now, None)
+    }
+
+    fn execute_segment(&mut self, path: &Path) -> ControlFlow<()> {
         let segment = match Segment::open(path) {
             Ok(segment) => segment,
-            Err(error) => {
-                outcome.notes.push(error.to_string());
-                return ControlFlow::Continue(());
-            }
+            Err(error) => return self.note(error.to_string()),
         };
         for item in segment {
             let (index, recorded) = match item {
                 Item::Input(index, recorded) => (index, *recorded),
                 Item::Damage(line) | Item::Torn(line) => {
-                    outcome.notes.push(line);
+                    self.outcome.notes.push(line);
                     continue;
                 }
             };
             if self.until.is_some_and(|until| recorded.now.monotonic > until) {
                 return ControlFlow::Break(());
             }
-            if index != *expected {
-                let missing = index.saturating_sub(*expected);
-                outcome
-                    .notes
-                    .push(format!("inputs {expected} to {}: {missing} are missing", index.saturating_sub(1)));
+            let expected = std::mem::replace(&mut self.expected, index + 1);
+            if index != expected {
+                let (last, missing) = (index.saturating_sub(1), index.saturating_sub(expected));
+                self.outcome.notes.push(format!("inputs {expected} to {last}: {missing} are missing"));
                 self.node = None;
             }
-            *expected = index + 1;
-            self.execute_input(index, &recorded, outcome);
-            outcome.read += 1;
-            outcome.last = Some(recorded.now);
-            self.show(recorded.now, Some(&recorded.input), watch)?;
+            self.execute_input(index, &recorded);
+            self.outcome.read += 1;
+            self.outcome.last = Some(recorded.now);
+            self.show(recorded.now, Some(&recorded.input))?;
         }
         ControlFlow::Continue(())
     }
 
     /// Passes an input to the node, if there is one, and compares the outputs.
-    fn execute_input(&mut self, index: u64, recorded: &RecordedInput, outcome: &mut Outcome) {
-        let RecordedInput { now, input, digest } = recorded;
+    fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest }: &RecordedInput) {
         let Some(node) = self.node.as_mut() else { return };
         let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
-        let handled = if outcome.difference.is_some() {
-            catch_expected_panic(handle)
-        } else {
-            catch_unwind(handle).ok()
-        };
+        let has_differed = self.outcome.difference.is_some();
+        let handled = if has_differed { catch_expected_panic(handle) } else { catch_unwind(handle).ok() };
         if handled.is_some() {
-            outcome.executed += 1;
-            return self.compare((Some(index), *now, Some(input)), *digest, outcome);
+            self.outcome.executed += 1;
+            return self.compare(Some(index), *now, Some(input), *digest);
         }
         self.node = None;
         self.out.drain().for_each(drop);
-        if outcome.difference.is_some() {
+        if has_differed {
             // For example, the recorded store completes a request that this release has not made.
-            outcome.notes.push(format!(
-                "input {index} does not fit the new outputs; from there on, inputs are only read"
-            ));
+            let note =
+                format!("input {index} does not fit the new outputs; from there on, inputs are only read");
+            self.outcome.notes.push(note);
         } else {
-            outcome.panicked = Some(index);
-            outcome.is_cut_short = digest.is_none();
+            self.outcome.panicked = Some(index);
+            self.outcome.is_cut_short = digest.is_none();
         }
     }
 
     /// Compares the outputs of the node with the recorded digest, until there is a difference.
-    fn compare(
-        &mut self,
-        (index, now, input): (Option<u64>, Now, Option<&Input>),
-        digest: Option<u32>,
-        outcome: &mut Outcome,
-    ) {
-        let (Some(node), Some(digest), None) = (&self.node, digest, &outcome.difference) else { return };
+    fn compare(&mut self, index: Option<u64>, now: Now, input: Option<&Input>, digest: Option<u32>) {
+        let (Some(node), Some(digest), None) = (&self.node, digest, &self.outcome.difference) else { return };
         let outputs = self.out.outputs();
         // If the recording contains only hashes of values, the node got these hashes as its values. Its outputs therefore
         // are redacted already.
         if digest != self.digest.of(outputs, node.next_timeout(), Values::Whole) {
             let outputs = outputs.iter().map(|output| format!("{output:?}")).collect();
             let input = input.map_or_else(|| "its birth".to_owned(), |input| format!("{input:?}"));
-            outcome.difference = Some(Difference { index, now, input, outputs });
+            self.outcome.difference = Some(Difference { index, now, input, outputs });
         }
     }
 
-    fn show(
-        &mut self,
-        now: Now,
-        input: Option<&Input>,
-        watch: &mut dyn FnMut(ReplayStep<'_>) -> ControlFlow<()>,
-    ) -> ControlFlow<()> {
-        let flow = watch(ReplayStep { now, input, outputs: self.out.outputs(), node: self.node.as_ref() });
+    /// Notes a problem after which the replay continues.
+    fn note(&mut self, line: String) -> ControlFlow<()> {
+        self.outcome.notes.push(line);
+        ControlFlow::Continue(())
+    }
+
+    fn show(&mut self, now: Now, input: Option<&Input>) -> ControlFlow<()> {
+        let flow =
+            (self.watch)(ReplayStep { now, input, outputs: self.out.outputs(), node: self.node.as_ref() });
         self.out.drain().for_each(drop);
         flow
     }
