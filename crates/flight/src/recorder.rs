@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -89,8 +89,7 @@ impl Recorder {
         let gauges = Arc::new(Gauges { free_min: AtomicU64::new(limits.free_min), ..Gauges::default() });
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
         let (queue, batches) = sync_channel(BATCHES_MAX);
-        let run = move || run(writer, &batches);
-        let writer = std::thread::Builder::new().name("flight".into()).spawn(run)?;
+        let writer = std::thread::Builder::new().name("flight".into()).spawn(move || writer.run(&batches))?;
         Ok(Self { values, digest, batch: Entries::new(0), queue: Some(queue), writer: Some(writer), gauges })
     }
 
@@ -154,15 +153,6 @@ impl Drop for Recorder {
         self.queue = None;
         if let Some(writer) = self.writer.take() {
             _ = writer.join();
-        }
-    }
-}
-
-/// Writes batches until the recorder is dropped.
-fn run(mut writer: Writer, batches: &Receiver<Entries>) {
-    while let Ok(batch) = batches.recv() {
-        if let Err(error) = writer.write_frame(batch) {
-            return writer.fail(&error);
         }
     }
 }

@@ -5,8 +5,7 @@ use std::io::{self, Write};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-
-use cartwheel_core::time::Now;
+use std::sync::mpsc::Receiver;
 
 use crate::entry::{BootStart, Entries, Head, Origin};
 use crate::format::{self, FrameEncoder, MAGIC};
@@ -82,13 +81,16 @@ impl Writer {
 
     /// Writes a batch of inputs as a frame. If inputs before it were dropped, a new segment begins, whose head contains
     /// the number of its first input.
-    pub fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
+    fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
         self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
         if batch.first != self.next || self.written >= self.segment_bytes {
             self.next = batch.first;
-            self.begin_segment(began)?;
+            self.file = self.ring.begin(self.segment_bytes)?;
+            let (origin, place) = (self.head.origin.clone(), self.head.place + 1);
+            self.head = Head { origin, place, first: self.next, since: began, birth: None };
+            self.write_head()?;
         }
         let (mut content, mut encoder) =
             (std::mem::take(&mut self.content), std::mem::take(&mut self.encoder));
@@ -104,16 +106,10 @@ impl Writer {
         Ok(())
     }
 
-    fn begin_segment(&mut self, since: Now) -> io::Result<()> {
-        self.file = self.ring.begin(self.segment_bytes)?;
-        let Head { origin, place, .. } = &self.head;
-        let (origin, place) = (origin.clone(), place + 1);
-        self.head = Head { origin, place, first: self.next, since, birth: None };
-        self.write_head()
-    }
-
-    /// Stops the recorder, and stores the reason.
-    pub fn fail(self, error: &io::Error) {
-        _ = self.gauges.failed.set(error.to_string());
+    /// Writes batches until the recorder is dropped. After an error, it stops the recorder, and stores the reason.
+    pub fn run(mut self, batches: &Receiver<Entries>) {
+        if let Err(error) = batches.iter().try_for_each(|batch| self.write_frame(batch)) {
+            _ = self.gauges.failed.set(error.to_string());
+        }
     }
 }
