@@ -239,7 +239,7 @@ impl Database {
         let active = self.shared.active();
         let mut maps = active.write();
         let before = maps.bytes;
-        maps.apply(sequence, batch, self.shared.snapshots.latest());
+        maps.apply(sequence, batch.into_changes(), self.shared.snapshots.latest());
         let added = maps.bytes.saturating_sub(before);
         drop(maps);
         drop(journal);
@@ -329,7 +329,7 @@ fn read_journal(
     let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
         Some(batch) => {
             let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
-            recent.write().apply(sequence, batch.into_iter().filter(is_new), None);
+            recent.write().apply(sequence, batch.into_changes().filter(is_new), None);
         }
         None => unreadable = Some(sequence),
     };

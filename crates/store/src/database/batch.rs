@@ -97,32 +97,15 @@ impl Batch {
         }
         Some(batch)
     }
-}
 
-impl IntoIterator for Batch {
-    type Item = Change;
-    type IntoIter = Changes;
-
-    fn into_iter(self) -> Changes {
-        let key_bytes = self.changes.iter().map(|change| change.key.len()).sum();
-        Changes { changes: self.changes.into_iter(), keys: BytesMut::with_capacity(key_bytes) }
-    }
-}
-
-/// The changes of a batch. Their keys are copied to one buffer, because the memory keeps them for long, and two allocations
-/// for each key would take longer than the copy.
-pub struct Changes {
-    changes: std::vec::IntoIter<Change>,
-    keys: BytesMut,
-}
-
-impl Iterator for Changes {
-    type Item = Change;
-
-    fn next(&mut self) -> Option<Change> {
-        let change = self.changes.next()?;
-        self.keys.extend_from_slice(&change.key);
-        Some(Change { key: self.keys.split().freeze().into(), ..change })
+    /// Returns the changes. Their keys are copied to one buffer, because the memory keeps them for long, and two allocations
+    /// for each key would take longer than the copy.
+    pub fn into_changes(self) -> impl Iterator<Item = Change> {
+        let mut keys = BytesMut::with_capacity(self.changes.iter().map(|change| change.key.len()).sum());
+        self.changes.into_iter().map(move |change| {
+            keys.extend_from_slice(&change.key);
+            Change { key: keys.split().freeze().into(), ..change }
+        })
     }
 }
 
@@ -158,7 +141,7 @@ mod tests {
     fn the_keys_of_a_batch_share_one_buffer() {
         let mut batch = Batch::default();
         ["first", "second"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, []));
-        let keys: Vec<Slice> = batch.into_iter().map(|change| change.key).collect();
+        let keys: Vec<Slice> = batch.into_changes().map(|change| change.key).collect();
         assert_eq!(keys, [Slice::from("first"), Slice::from("second")]);
         assert_eq!(keys[0].as_ptr_range().end, keys[1].as_ptr());
     }

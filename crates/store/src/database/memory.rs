@@ -89,7 +89,7 @@ impl Maps {
     pub fn apply(
         &mut self,
         sequence: u64,
-        changes: impl IntoIterator<Item = Change>,
+        changes: impl Iterator<Item = Change>,
         last_snapshot: Option<u64>,
     ) {
         for Change { keyspace, key, value } in changes {

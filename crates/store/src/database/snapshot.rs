@@ -1,8 +1,7 @@
 //! Snapshots of the database. A snapshot contains only whole batches, and later writes, flushes and compactions do not
 //! change it.
 
-use std::collections::VecDeque;
-use std::iter::Peekable;
+use std::iter::{self, Peekable};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -12,7 +11,7 @@ use super::memory::{ActiveSnapshots, Generation, MapKey, RecentWrite};
 use super::tables::{KeyRange, Tables};
 use super::{EngineError, KEYSPACES, Keyspace};
 
-/// A cursor first copies this many entries from memory, and then twice as many each time, up to `CHUNK_MAX`.
+/// A scan first copies this many entries from memory, and then twice as many each time, up to `CHUNK_MAX`.
 const CHUNK_MIN: usize = 4;
 const CHUNK_MAX: usize = 256;
 
@@ -70,14 +69,7 @@ impl Snapshot {
     /// Returns the entries of a range, in the order of their keys.
     pub fn range(&self, keyspace: Keyspace, range: KeyRange) -> Entries {
         let recent = self.0.view.generations.iter().map(|generation| {
-            source(Cursor {
-                generation: Arc::clone(generation),
-                keyspace,
-                sequence: self.0.sequence,
-                range: range.clone(),
-                chunk: VecDeque::new(),
-                chunk_max: CHUNK_MIN,
-            })
+            source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
         let tables =
@@ -86,15 +78,8 @@ impl Snapshot {
     }
 
     pub fn prefix(&self, keyspace: Keyspace, prefix: &[u8]) -> Entries {
-        let mut end = prefix.to_vec();
-        while end.last() == Some(&u8::MAX) {
-            end.pop();
-        }
-        let to = match end.last_mut() {
-            Some(last) => {
-                *last += 1;
-                Bound::Excluded(end)
-            }
+        let to = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+            Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat()),
             None => Bound::Unbounded,
         };
         self.range(keyspace, (Bound::Included(prefix.to_vec()), to))
@@ -148,35 +133,20 @@ impl Iterator for Entries {
 }
 
 /// Reads a generation piece by piece, while other threads may write to it.
-struct Cursor {
+fn read_in_chunks(
     generation: Arc<Generation>,
     keyspace: Keyspace,
     sequence: u64,
     range: KeyRange,
-    chunk: VecDeque<RecentWrite>,
-    chunk_max: usize,
-}
-
-impl Iterator for Cursor {
-    type Item = Result<RecentWrite, EngineError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.chunk.is_empty() && self.chunk_max > 0 {
-            self.refill();
+) -> impl Iterator<Item = RecentWrite> {
+    let mut remaining = Some((range, CHUNK_MIN));
+    let next_chunk = move || {
+        let (range, chunk_max) = remaining.take()?;
+        let chunk = generation.read().range(keyspace, &range, sequence, chunk_max);
+        if let Some((last, _)) = chunk.last().filter(|_| chunk.len() == chunk_max) {
+            remaining = Some(((Bound::Excluded(last.to_vec()), range.1), (2 * chunk_max).min(CHUNK_MAX)));
         }
-        self.chunk.pop_front().map(Ok)
-    }
-}
-
-impl Cursor {
-    fn refill(&mut self) {
-        let chunk = self.generation.read().range(self.keyspace, &self.range, self.sequence, self.chunk_max);
-        if let Some((last, _)) = chunk.last().filter(|_| chunk.len() == self.chunk_max) {
-            self.range.0 = Bound::Excluded(last.to_vec());
-            self.chunk_max = (2 * self.chunk_max).min(CHUNK_MAX);
-        } else {
-            self.chunk_max = 0;
-        }
-        self.chunk = chunk.into();
-    }
+        Some(chunk)
+    };
+    iter::from_fn(next_chunk).flatten()
 }

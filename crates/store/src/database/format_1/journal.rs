@@ -81,9 +81,7 @@ struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
     fn bytes(&mut self, count: usize) -> Option<&'a [u8]> {
-        let (bytes, rest) = self.0.split_at_checked(count)?;
-        self.0 = rest;
-        Some(bytes)
+        self.0.split_off(..count)
     }
 
     fn array<const N: usize>(&mut self) -> Option<[u8; N]> {
