@@ -13,7 +13,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range, tombstones};
-use crate::database::{KeyRange, Keyspace};
+use crate::database::{EngineError, KeyRange, Keyspace};
 
 /// A page takes no further records once their values have this many bytes.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
@@ -96,38 +96,47 @@ impl Engine {
     ) -> Result<Page, StorageError> {
         let (from, to) = self.disk_range(partition)?;
         let from = after.map_or(from, |key| Bound::Excluded(encode_key(key).to_vec()));
-        let mut page = PageBuilder::new(limit);
-        let snapshot = self.db.snapshot();
-        for entry in snapshot.range(Keyspace::Records, (from, to)) {
-            let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
-            let Some((key, record)) = decode_stored(&disk_key, encoded) else { continue };
-            if record.hints.is_empty() && !page.try_add(key, record.siblings) {
-                break;
-            }
-        }
-        Ok(page.page)
+        let records = self.db.snapshot().range(Keyspace::Records, (from, to));
+        let records = records.map(|entry| entry.map(|(disk_key, encoded)| decode_stored(&disk_key, encoded)));
+        self.page(records, limit, |record| record.hints.is_empty())
     }
 
     /// Returns a page of the records that contain only tombstones and have no hints, in key order.
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
-        let mut page = PageBuilder::new(limit);
         // The index and the records come from one snapshot.
         let snapshot = self.db.snapshot();
-        for entry in snapshot.range(Keyspace::Tombstones, (from, Bound::Unbounded)) {
-            let (disk_key, _) = entry.map_err(|error| self.read_failed(&error))?;
-            let encoded =
-                snapshot.get(Keyspace::Records, &disk_key).map_err(|error| self.read_failed(&error))?;
-            let Some((key, record)) = encoded.and_then(|encoded| decode_stored(&disk_key, encoded)) else {
-                continue;
-            };
-            // The index can have too many entries if an older release did not update it. So the record decides.
-            if tombstones::is_reapable(&record) && !page.try_add(key, record.siblings) {
+        let records = snapshot.range(Keyspace::Tombstones, (from, Bound::Unbounded)).map(|entry| {
+            let (disk_key, _) = entry?;
+            Ok(snapshot
+                .get(Keyspace::Records, &disk_key)?
+                .and_then(|encoded| decode_stored(&disk_key, encoded)))
+        });
+        // The index can have too many entries if an older release did not update it. So the record decides.
+        self.page(records, limit, tombstones::is_reapable)
+    }
+
+    /// Returns the first of `records` that are readable and wanted. A page is limited in number and in bytes, but can always
+    /// take one record.
+    fn page(
+        &self,
+        records: impl Iterator<Item = Result<Option<(Key, Record)>, EngineError>>,
+        limit: u32,
+        is_wanted: impl Fn(&Record) -> bool,
+    ) -> Result<Page, StorageError> {
+        let (mut page, mut bytes) = (Page { records: Vec::new(), next: None }, 0);
+        for found in records {
+            let found = found.map_err(|error| self.read_failed(&error))?;
+            let Some((key, record)) = found.filter(|(_, record)| is_wanted(record)) else { continue };
+            if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {
+                page.next = page.records.last().map(|(key, _)| key.clone());
                 break;
             }
+            bytes += record.siblings.value_bytes();
+            page.records.push((key, record.siblings));
         }
-        Ok(page.page)
+        Ok(page)
     }
 
     /// Returns the digest of the versions of each key, and whether it has hints.
@@ -196,30 +205,5 @@ impl Engine {
 
     pub(super) fn check_not_fenced(&self) -> Result<(), StorageError> {
         if self.is_fenced() { Err(StorageError::Failed) } else { Ok(()) }
-    }
-}
-
-/// A page is limited in number and in bytes, but can always take one record.
-struct PageBuilder {
-    page: Page,
-    limit: usize,
-    bytes: u64,
-}
-
-impl PageBuilder {
-    fn new(limit: u32) -> Self {
-        Self { page: Page { records: Vec::new(), next: None }, limit: (limit as usize).max(1), bytes: 0 }
-    }
-
-    /// Adds a record. If the page is full, the function returns false and records that there is another page.
-    fn try_add(&mut self, key: Key, siblings: Siblings) -> bool {
-        let Page { records, next } = &mut self.page;
-        if records.len() >= self.limit || self.bytes >= PAGE_BYTES_MAX {
-            *next = records.last().map(|(key, _)| key.clone());
-            return false;
-        }
-        self.bytes += siblings.value_bytes();
-        records.push((key, siblings));
-        true
     }
 }
