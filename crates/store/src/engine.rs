@@ -190,10 +190,6 @@ impl Engine {
         self.db.write(batch).map_err(OpenError::engine(self.path()))
     }
 
-    pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
-        if self.damage_report.is_loss() { self.db.acknowledge_losses() } else { Ok(()) }
-    }
-
     fn meta(&self, name: &'static str) -> Result<Slice, OpenError> {
         let value = self.db.get(Keyspace::Meta, name.as_bytes()).map_err(OpenError::engine(self.path()))?;
         value.ok_or_else(|| self.damage_error(format!("its meta keyspace has no {name}")))
@@ -206,7 +202,7 @@ impl Engine {
         Ok(u64::from_be_bytes(bytes))
     }
 
-    fn damage_error(&self, reason: String) -> OpenError {
+    pub fn damage_error(&self, reason: String) -> OpenError {
         OpenError::Damaged { path: self.path().to_owned(), reason }
     }
 

@@ -57,6 +57,12 @@ pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     File::open(to)?.sync_all()
 }
 
+/// Renames an entry of `dir`, durably.
+pub fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
+    fs::rename(from, to).map_err(OpenError::io("rename", from))?;
+    sync_directory(dir).map_err(OpenError::io("sync", dir))
+}
+
 /// Removes a file, durably. It may be missing: an earlier removal is not durable if a crash has interrupted it.
 pub fn remove_file(path: &Path) -> Result<(), OpenError> {
     match fs::remove_file(path) {

@@ -62,17 +62,11 @@ impl Store {
     ) -> Result<OpenedStore, OpenError> {
         identity.validate()?;
         prepare(dir)?;
-        let lock = DirectoryLock::acquire(dir)?;
-        salvage::complete_interrupted(dir)?;
-        let known = read_owner(dir, identity)?;
-        if let Some((found, store)) = &known {
-            identity.check_owner(found, &Identity::path(dir))?;
-            upgrade(dir, identity, *store)?;
-        }
+        let (lock, known) = take_over(dir, identity)?;
         restrict_access(dir);
         let boot = or_if_damaged(BootFile::read(dir), None)?;
         let (engine, store) = match known {
-            Some((_, store)) if engine::exists(dir)? => {
+            Some(store) if engine::exists(dir)? => {
                 let engine = Engine::open(dir, lock, indexing)?;
                 let store = check_for_loss(dir, identity, &engine, store, boot)?;
                 (engine, store)
@@ -88,27 +82,19 @@ impl Store {
         tracing::info!(dir = %dir.display(), store = store.0, number, continuous_since, "opened the data directory");
         let unreadable = |_| match engine.is_damaged() {
             true => OpenError::Blocks { path: engine.path().to_owned() },
-            false => OpenError::Damaged {
-                path: engine.path().to_owned(),
-                reason: "its hints cannot be read".into(),
-            },
+            false => engine.damage_error("its hints cannot be read".into()),
         };
-        if let Err(error) = engine.acknowledge_losses() {
+        if engine.damage_report.is_loss()
+            && let Err(error) = engine.db.acknowledge_losses()
+        {
             tracing::warn!(%error, "the next start will take this store for one that lost data once more");
         }
         let hint_totals = engine.hint_totals().map_err(unreadable)?;
         let cluster = cluster_file::read(dir)?;
         engine.complete_tombstones();
         engine.complete_index()?;
-        Ok(OpenedStore {
-            store,
-            number,
-            continuous_since,
-            hint_totals,
-            cluster,
-            engine: Arc::new(engine),
-            boot,
-        })
+        let engine = Arc::new(engine);
+        Ok(OpenedStore { store, number, continuous_since, hint_totals, cluster, engine, boot })
     }
 
     /// Returns the owner of a data directory or a backup. `None`: there is no identity file.
@@ -158,10 +144,18 @@ impl OpenedStore {
     }
 }
 
-/// Reads the identity file in `dir`. A damaged file still shows that there was a store, so it counts as that of
-/// `identity`. The engine also contains the identity of its owner.
-pub fn read_owner(dir: &Path, identity: &Identity) -> Result<Option<(Identity, StoreId)>, OpenError> {
-    or_if_damaged(Identity::read(dir), Some((identity.clone(), StoreId(0))))
+/// Locks `dir`, completes an interrupted salvage, checks that the data belongs to `identity`, and upgrades it. The function
+/// returns the lock, and the store id if there is an identity file.
+pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
+    let lock = DirectoryLock::acquire(dir)?;
+    salvage::complete_interrupted(dir)?;
+    // A damaged file still shows that there was a store, so it counts as that of `identity`. The engine also contains the
+    // identity of its owner.
+    let known = or_if_damaged(Identity::read(dir), Some((identity.clone(), StoreId(0))))?;
+    let Some((found, store)) = known else { return Ok((lock, None)) };
+    identity.check_owner(&found, &Identity::path(dir))?;
+    upgrade(dir, identity, store)?;
+    Ok((lock, Some(store)))
 }
 
 /// Logs the damage of a file, and returns `instead`.
@@ -230,26 +224,24 @@ fn check_for_loss(
     store: StoreId,
     boot: Option<BootFile>,
 ) -> Result<StoreId, OpenError> {
-    let loss = match &engine.damage_report {
-        found if found.is_loss() => {
-            tracing::error!(engine = %engine.path().display(), %found, "the journal is damaged");
-            Some("batches of its journal that were durable cannot be read")
+    let found = &engine.damage_report;
+    let loss = if found.is_loss() {
+        tracing::error!(engine = %engine.path().display(), %found, "the journal is damaged");
+        Some("batches of its journal that were durable cannot be read")
+    } else {
+        if found.torn.is_some() {
+            tracing::info!(engine = %engine.path().display(), %found, "cut off what was being written last");
         }
-        found => {
-            if found.torn.is_some() {
-                tracing::info!(engine = %engine.path().display(), %found, "cut off what was being written last");
+        let (owner, of_engine) = engine.identity()?;
+        identity.check_owner(&owner, engine.path())?;
+        match boot {
+            None => Some("its boot file is gone"),
+            _ if store != of_engine => Some("its engine data is another store's"),
+            Some(boot) if store != boot.store => Some("its boot file is another store's"),
+            Some(boot) if engine.commits() < boot.commits => {
+                Some("its engine lost commits that were durable")
             }
-            let (owner, of_engine) = engine.identity()?;
-            identity.check_owner(&owner, engine.path())?;
-            match boot {
-                None => Some("its boot file is gone"),
-                _ if store != of_engine => Some("its engine data is another store's"),
-                Some(boot) if store != boot.store => Some("its boot file is another store's"),
-                Some(boot) if engine.commits() < boot.commits => {
-                    Some("its engine lost commits that were durable")
-                }
-                Some(_) => None,
-            }
+            Some(_) => None,
         }
     };
     let Some(loss) = loss else { return Ok(store) };

@@ -5,7 +5,6 @@
 //! its records from the other homes. Hints for other nodes are kept as far as they can be read. The damaged engine is
 //! also kept, so that it can be examined.
 
-use std::fs;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
@@ -15,11 +14,9 @@ use crate::boot::BootFile;
 use crate::database::{BatchWriter, Builder, Database, EngineError, Keyspace, Snapshot};
 use crate::engine::{self, HINT_TOTALS, INDEX_MARKER, TOMBSTONES_INDEXED};
 use crate::error::OpenError;
-use crate::file_system::{remove_directory, set_aside, sync_directory};
+use crate::file_system::{remove_directory, rename, set_aside, sync_directory};
 use crate::identity::Identity;
-use crate::lock::DirectoryLock;
-use crate::open::{Store, read_owner};
-use crate::upgrade::upgrade;
+use crate::open::{Store, take_over};
 
 /// The search for the end of a gap compares only this many bytes of each key.
 const PREFIX_BYTES: usize = 16;
@@ -38,12 +35,7 @@ impl Store {
     /// everything that can still be read. No process may have the directory open. The next [`open`](Self::open) treats
     /// the directory as one that has lost data. After an error, the damaged engine is still in its place.
     pub fn salvage(dir: &Path, identity: &Identity) -> Result<SalvageReport, OpenError> {
-        let _lock = DirectoryLock::acquire(dir)?;
-        complete_interrupted(dir)?;
-        if let Some((found, store)) = read_owner(dir, identity)? {
-            identity.check_owner(&found, &Identity::path(dir))?;
-            upgrade(dir, identity, store)?;
-        }
+        let (_lock, _) = take_over(dir, identity)?;
         let (records, gaps) = make_copy(dir, identity)?;
         let kept_as = set_damaged_aside(dir)?;
         install_copy(dir)?;
@@ -104,12 +96,6 @@ fn install_copy(dir: &Path) -> Result<(), OpenError> {
     rename(dir, &copy_directory(dir), &engine::directory(dir))
 }
 
-/// Renames an entry of `dir`, durably.
-fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
-    fs::rename(from, to).map_err(OpenError::io("rename", from))?;
-    sync_directory(dir).map_err(OpenError::io("sync", dir))
-}
-
 /// Copies everything that can be read to a new engine at `to`. It returns the number of records and the number of gaps.
 ///
 /// The indexes are not copied, but built from the records. In an index with a gap, records that could be read would be
@@ -144,29 +130,18 @@ fn copy_keyspace(
     mut take: impl FnMut(&[u8], &[u8]) -> Result<(), EngineError>,
 ) -> Result<u64, EngineError> {
     let (mut gaps, mut next) = (0, Some(Vec::new()));
-    while let Some(begin) = next {
-        let end = copy_until_gap(snapshot, from, begin, &mut take)?;
-        gaps += u64::from(end.is_some());
-        next = end.and_then(|last| find_gap_end(snapshot, from, &last));
+    while let Some(mut last) = next.take() {
+        for entry in snapshot.range(from, (Bound::Included(last.clone()), Bound::Unbounded)) {
+            let Ok((key, value)) = entry else {
+                gaps += 1;
+                next = find_gap_end(snapshot, from, &last);
+                break;
+            };
+            take(&key, &value)?;
+            last = key.to_vec();
+        }
     }
     Ok(gaps)
-}
-
-/// Calls `take` with the entries from `begin` on, until one cannot be read. It returns the last key before that one, or
-/// `begin` if there is none. `None`: all entries could be read.
-fn copy_until_gap(
-    snapshot: &Snapshot,
-    from: Keyspace,
-    begin: Vec<u8>,
-    take: &mut impl FnMut(&[u8], &[u8]) -> Result<(), EngineError>,
-) -> Result<Option<Vec<u8>>, EngineError> {
-    let mut last = begin.clone();
-    for entry in snapshot.range(from, (Bound::Included(begin), Bound::Unbounded)) {
-        let Ok((key, value)) = entry else { return Ok(Some(last)) };
-        take(&key, &value)?;
-        last = key.to_vec();
-    }
-    Ok(None)
 }
 
 /// Finds the first position after `last` from which entries can be read again, with a binary search over the remaining

@@ -13,7 +13,7 @@ use crate::boot::BootFile;
 use crate::database::format_1;
 use crate::engine;
 use crate::error::OpenError;
-use crate::file_system::{remove_directory, sync_directory};
+use crate::file_system::{remove_directory, rename, sync_directory};
 use crate::identity::Identity;
 
 struct Upgrade {
@@ -60,7 +60,7 @@ impl Upgrade {
                 sync_directory(&self.dir).map_err(OpenError::io("sync", &self.dir))?;
                 self.remove_old_engine()
             }
-            (true, false) => self.rename(&self.old_engine(), &engine::directory(&self.dir)),
+            (true, false) => rename(&self.dir, &self.old_engine(), &engine::directory(&self.dir)),
         }
     }
 
@@ -83,11 +83,11 @@ impl Upgrade {
     }
 
     fn rename_old_engine(&self) -> Result<(), OpenError> {
-        self.rename(&engine::directory(&self.dir), &self.old_engine())
+        rename(&self.dir, &engine::directory(&self.dir), &self.old_engine())
     }
 
     fn install_new_engine(&self) -> Result<(), OpenError> {
-        self.rename(&engine::new_directory(&self.dir), &engine::directory(&self.dir))
+        rename(&self.dir, &engine::new_directory(&self.dir), &engine::directory(&self.dir))
     }
 
     /// Removes the old engine. A failure is only logged, because the remains do no harm, and the next start tries
@@ -98,11 +98,6 @@ impl Upgrade {
             tracing::warn!(path = %old_engine.display(), %error, "the old engine cannot be removed");
         }
         Ok(())
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> Result<(), OpenError> {
-        fs::rename(from, to).map_err(OpenError::io("rename", from))?;
-        sync_directory(&self.dir).map_err(OpenError::io("sync", &self.dir))
     }
 }
 
