@@ -36,29 +36,24 @@ pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
         Err(error) if is_unreadable(&error) => Vec::new(),
         Err(error) => return Err(OpenError::io("read", path)(error)),
     };
-    match bytes.split_first_chunk::<HEADER_BYTES>() {
+    let is_whole = |crc: &[u8; 4], payload| u32::from_le_bytes(*crc) == checksum(payload);
+    let decoded = match bytes.split_first_chunk::<HEADER_BYTES>() {
+        Some(([FORMAT, crc @ ..], payload)) if is_whole(crc, payload) => {
+            decode_cluster(payload).map_err(|error| error.to_string())
+        }
         // A later format may have another checksum. If the checksum of this format is right, only the format number is
         // damaged.
-        Some(([found, crc @ ..], payload)) if *found > FORMAT && u32::from_le_bytes(*crc) != checksum(payload) => {
-            let found = *found;
-            Err(OpenError::NewerFormat { path, found: found.into(), known: FORMAT.into() })
+        Some(([found, crc @ ..], payload)) if *found > FORMAT && !is_whole(crc, payload) => {
+            return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
         }
-        _ => Ok(parse(&bytes)
-            .inspect_err(|reason| {
-                let path = path.display();
-                tracing::error!(%path, reason, "the cluster's state is damaged: the node puts its data aside, and fetches it from the others");
-            })
-            .ok()),
+        Some(_) => Err("it fails its checksum".into()),
+        None => Err("it is cut short".into()),
+    };
+    if let Err(reason) = &decoded {
+        let path = path.display();
+        tracing::error!(%path, reason, "the cluster's state is damaged: the node puts its data aside, and fetches it from the others");
     }
-}
-
-fn parse(bytes: &[u8]) -> Result<Cluster, String> {
-    let (header, payload) = bytes.split_first_chunk::<HEADER_BYTES>().ok_or("it is cut short")?;
-    let [format, crc @ ..] = *header;
-    if format != FORMAT || u32::from_le_bytes(crc) != checksum(payload) {
-        return Err("it fails its checksum".into());
-    }
-    decode_cluster(payload).map_err(|error| error.to_string())
+    Ok(decoded.ok())
 }
 
 /// Replaces the cluster state in `dir`, durably.

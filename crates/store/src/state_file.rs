@@ -90,10 +90,7 @@ impl StateFile {
         let end = self.text.rfind(CHECKSUM).ok_or_else(|| self.damaged("its checksum is missing".into()))?;
         let (body, line) = self.text.split_at(end);
         let found = line.strip_prefix(CHECKSUM).map(str::trim_end);
-        if found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes()))) {
-            Ok(())
-        } else {
-            Err(self.damaged("it fails its checksum".into()))
-        }
+        let is_whole = found == Some(&format!("{:08x}", crc32c::crc32c(body.as_bytes())));
+        if is_whole { Ok(()) } else { Err(self.damaged("it fails its checksum".into())) }
     }
 }

@@ -30,8 +30,7 @@ impl Directory {
         move |error| match is_disk_full(&error) {
             true => FileError::NoRoom,
             false => {
-                let path = self.path.join(name);
-                FileError::Failed(format!("cannot {action} {}: {error}", path.display()))
+                FileError::Failed(format!("cannot {action} {}: {error}", self.path.join(name).display()))
             }
         }
     }
