@@ -17,20 +17,17 @@ use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
 
-enum WorkerPool {
-    Threads(Vec<JoinHandle<()>>),
-    /// Workers that the caller runs step by step. The function is called when a request was queued, and when the queues
-    /// were closed.
-    Stepped(Vec<Worker>, Box<dyn Fn() + Send + Sync>),
-}
-
 /// A running store. Each of its queues has a worker with a thread of its own, unless the caller runs the workers.
 ///
 /// [`close`](Self::close) stops the store cleanly. Dropping the handle refuses all queued requests and waits for the
 /// threads, but leaves no marker: the next start counts as one after a crash.
 pub struct StoreHandle {
     queues: Option<Queues>,
-    pool: WorkerPool,
+    threads: Vec<JoinHandle<()>>,
+    /// The workers, if the caller runs them step by step.
+    stepped: Vec<Worker>,
+    /// The store calls this for such a caller when a request was queued, and when the queues were closed.
+    wake: Option<Box<dyn Fn() + Send + Sync>>,
     completions: Completions,
     engine: Arc<Engine>,
     boot: BootFile,
@@ -82,9 +79,7 @@ impl OpenedStore {
             let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
             // The handle exists before the first thread. If a thread cannot be started, dropping the handle ends the
             // earlier ones.
-            if let WorkerPool::Threads(threads) = &mut handle.pool {
-                threads.push(thread);
-            }
+            handle.threads.push(thread);
         }
         Ok(handle)
     }
@@ -100,7 +95,8 @@ impl OpenedStore {
     ) -> (StoreHandle, Vec<Worker>) {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
         let workers: Vec<Worker> = states.into_iter().map(Worker::new).collect();
-        handle.pool = WorkerPool::Stepped(workers.clone(), Box::new(wake));
+        handle.stepped.clone_from(&workers);
+        handle.wake = Some(Box::new(wake));
         (handle, workers)
     }
 }
@@ -131,7 +127,8 @@ impl StoreHandle {
             WorkerState { name, engine, completions, job }
         });
         let queues = Some(Queues { updates, reads, scans, listings, saves });
-        (Self { queues, pool: WorkerPool::Threads(Vec::new()), completions, engine, boot }, states)
+        let (threads, stepped) = (Vec::new(), Vec::new());
+        (Self { queues, threads, stepped, wake: None, completions, engine, boot }, states)
     }
 
     /// Returns the completion of `request` if it reads a cached record. The request then need not be submitted.
@@ -175,7 +172,7 @@ impl StoreHandle {
         if !failed.is_empty() {
             (self.completions)(failed);
         }
-        if let WorkerPool::Stepped(_, wake) = &self.pool {
+        if let Some(wake) = &self.wake {
             wake();
         }
     }
@@ -208,17 +205,12 @@ impl StoreHandle {
     /// Closes the queues, and waits until the workers have emptied them.
     fn join(&mut self) -> Result<(), CloseError> {
         self.queues = None;
-        match &mut self.pool {
-            WorkerPool::Threads(threads) => {
-                let panicked = threads.drain(..).map(JoinHandle::join).filter(Result::is_err).count();
-                if panicked == 0 { Ok(()) } else { Err(CloseError::Panicked) }
-            }
-            WorkerPool::Stepped(workers, wake) => {
-                workers.iter().for_each(Worker::finish);
-                wake();
-                Ok(())
-            }
+        self.stepped.iter().for_each(Worker::finish);
+        if let Some(wake) = &self.wake {
+            wake();
         }
+        let panicked = self.threads.drain(..).map(JoinHandle::join).filter(Result::is_err).count();
+        if panicked == 0 { Ok(()) } else { Err(CloseError::Panicked) }
     }
 }
 
@@ -227,7 +219,7 @@ impl Drop for StoreHandle {
         // A closed store is fenced too: a running backup then ends, and releases the directory.
         self.engine.fence();
         if self.queues.is_some() {
-            // If a thread has panicked, `PanicGuard` has already reported that.
+            // If a thread has panicked, it has already reported that.
             let _ = self.join();
         }
     }

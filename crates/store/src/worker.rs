@@ -3,9 +3,9 @@
 //! Both ways differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real
 //! node. If the caller runs the workers, the store tells it when a request has been queued.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
-use std::thread;
 
 use cartwheel_core::storage::{StorageCompletion, StorageRequest};
 
@@ -42,9 +42,14 @@ pub struct WorkerState {
 impl WorkerState {
     /// Executes the queued requests, and waits for more, until the queue is closed.
     pub fn run(mut self) {
-        let _guard =
-            PanicGuard { engine: Arc::clone(&self.engine), completions: Arc::clone(&self.completions) };
-        while self.step(IdlePolicy::Wait) != Step::Ended {}
+        let work = AssertUnwindSafe(|| while self.step(IdlePolicy::Wait) != Step::Ended {});
+        if let Err(panic) = catch_unwind(work) {
+            // A thread that panics has a bug, and leaves requests without a completion. So the other threads must stop too,
+            // and the core must learn about the failure.
+            self.engine.fence();
+            (self.completions)(vec![StorageCompletion::SyncFailed]);
+            resume_unwind(panic);
+        }
     }
 
     /// Executes one step of the queued work.
@@ -138,22 +143,6 @@ impl Worker {
         let state = lock(&self.0).take();
         if let Some(mut state) = state {
             while state.step(IdlePolicy::Return) == Step::Done {}
-        }
-    }
-}
-
-/// Fences the store when the thread panics. A thread that panics has a bug, and leaves requests without a completion.
-/// So the other threads must stop too, and the core must learn about the failure.
-struct PanicGuard {
-    engine: Arc<Engine>,
-    completions: Completions,
-}
-
-impl Drop for PanicGuard {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            self.engine.fence();
-            (self.completions)(vec![StorageCompletion::SyncFailed]);
         }
     }
 }
