@@ -83,16 +83,12 @@ pub struct FrameHeader {
 }
 
 impl FrameHeader {
-    fn new(sequence: u64, payload: &[u8], salt: u32) -> Self {
+    fn encode(sequence: u64, payload: &[u8], salt: u32) -> [u8; FRAME_HEADER_BYTES] {
         let payload_bytes = u32::try_from(payload.len()).expect("a batch has less than 4 GiB");
-        Self { sequence, payload_bytes, payload_checksum: crc32c::crc32c_append(salt, payload) }
-    }
-
-    fn to_bytes(self, salt: u32) -> [u8; FRAME_HEADER_BYTES] {
         let mut bytes = [0; FRAME_HEADER_BYTES];
-        bytes[..4].copy_from_slice(&self.payload_bytes.to_le_bytes());
-        bytes[4..8].copy_from_slice(&self.payload_checksum.to_le_bytes());
-        bytes[8..16].copy_from_slice(&self.sequence.to_le_bytes());
+        bytes[..4].copy_from_slice(&payload_bytes.to_le_bytes());
+        bytes[4..8].copy_from_slice(&crc32c::crc32c_append(salt, payload).to_le_bytes());
+        bytes[8..16].copy_from_slice(&sequence.to_le_bytes());
         let checksum = crc32c::crc32c_append(salt, &bytes[..16]);
         bytes[16..].copy_from_slice(&checksum.to_le_bytes());
         bytes
@@ -135,20 +131,17 @@ fn frame_bytes(payload_bytes: usize) -> usize {
 /// One offset can have several headers: that of an incomplete batch, and that of the seal that the batch was
 /// overwriting.
 pub fn frame_headers(segment: &[u8], salt: u32) -> Vec<(usize, FrameHeader)> {
-    let mut frame_headers = Vec::new();
-    for (at, page) in
-        (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES)).skip(FRAMES_BEGIN / PAGE_BYTES)
-    {
-        frame_headers.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
-        let second =
-            page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|bytes| FrameHeader::read(bytes, salt));
-        frame_headers
+    let mut found = Vec::new();
+    let pages = (0..).step_by(PAGE_BYTES).zip(segment.chunks(PAGE_BYTES));
+    for (at, page) in pages.skip(FRAMES_BEGIN / PAGE_BYTES) {
+        found.extend(FrameHeader::read(page, salt).map(|head| (at, head)));
+        let second = page.get(PAGE_BYTES - FRAME_HEADER_BYTES..).and_then(|it| FrameHeader::read(it, salt));
+        found
             .extend(second.and_then(|head| Some(((at + PAGE_BYTES).checked_sub(head.frame_bytes())?, head))));
     }
-    frame_headers
-        .sort_unstable_by_key(|(at, head)| (*at, head.sequence, head.is_seal(), head.payload_checksum));
-    frame_headers.dedup();
-    frame_headers
+    found.sort_unstable_by_key(|(at, head)| (*at, head.sequence, head.is_seal(), head.payload_checksum));
+    found.dedup();
+    found
 }
 
 /// The frame that is being written. Its buffer is reused for each batch.
@@ -171,7 +164,7 @@ impl Frame {
     /// Adds both frame headers, and returns the complete frame.
     pub fn encode(&mut self, sequence: u64, salt: u32) -> &[u8] {
         let payload = &self.bytes[FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + self.payload_bytes];
-        let head = FrameHeader::new(sequence, payload, salt).to_bytes(salt);
+        let head = FrameHeader::encode(sequence, payload, salt);
         let second_at = self.bytes.len() - FRAME_HEADER_BYTES;
         self.bytes[..FRAME_HEADER_BYTES].copy_from_slice(&head);
         self.bytes[second_at..].copy_from_slice(&head);
@@ -185,7 +178,7 @@ impl Frame {
 
 /// Encodes a seal: the empty frame that proves that all batches before `next` were synced.
 pub fn seal(next: u64, salt: u32) -> [u8; PAGE_BYTES] {
-    let head = FrameHeader::new(next, &[], salt).to_bytes(salt);
+    let head = FrameHeader::encode(next, &[], salt);
     let mut page = [0; PAGE_BYTES];
     page[..FRAME_HEADER_BYTES].copy_from_slice(&head);
     page[PAGE_BYTES - FRAME_HEADER_BYTES..].copy_from_slice(&head);

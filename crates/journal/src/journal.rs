@@ -174,14 +174,9 @@ impl<F: Files> Journal<F> {
         }
         self.state = State::Synced;
         self.position += self.frame.len();
-        self.seal();
+        // Errors are ignored, because the seal behind the last batch is only needed if the disk damages that batch.
+        drop(self.files.write(&self.file_name, self.position, &seal(self.next, self.header.salt)));
         Ok(())
-    }
-
-    /// Writes a seal behind the last batch. Errors are ignored, because the seal is only needed if the disk damages the last batch.
-    fn seal(&mut self) {
-        let seal = seal(self.next, self.header.salt);
-        drop(self.files.write(&self.file_name, self.position, &seal));
     }
 
     /// Starts a new segment, and returns the number of the old one. When the batches of the old segment and of all segments before it are
@@ -212,9 +207,9 @@ impl<F: Files> Journal<F> {
         span.write_new(&mut self.files)?;
         segments::publish(&mut self.files)?;
         self.oldest = span.oldest;
-        let old = segments::list(&self.files)?.into_iter().filter(|segment| *segment <= through);
+        let mut old = segments::list(&self.files)?.into_iter().filter(|segment| *segment <= through);
         // Each rename replaces the previous spare file, so one remains.
-        old.into_iter().try_for_each(|old| self.files.rename(&name(old), SPARE))
+        old.try_for_each(|old| self.files.rename(&name(old), SPARE))
     }
 
     /// Deletes the file that is kept for a later segment, if there is one. The disk may need its space for something else.
