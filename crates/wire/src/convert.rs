@@ -72,12 +72,12 @@ macro_rules! convert {
     };
 }
 
-/// Converts a struct to a message with the same fields, and back. The list is that in the brackets of `convert`.
+/// Converts a struct to a message with the same fields, and back. The list and `decode` are as in `convert`.
 macro_rules! same_fields {
-    ($core:ident = $wire:path [$($field:ident $(: $name:literal)?),*]) => {
+    ($core:ident = $wire:path [$($field:ident $(: $name:literal)?),*] $(decode $checks:tt)?) => {
         convert! {
             required $core = $wire {
-                [$($field $(: $name)?),*] {$core { $($field),* }} = {$wire { $($field),* }}
+                [$($field $(: $name)?),*] {$core { $($field),* }} = {$wire { $($field),* }} $(decode $checks)?
             }
         }
     };
@@ -162,8 +162,8 @@ fn decode_list<S, T, L: FromIterator<T>, const MAX: usize>(
     checked_items(what, list)?.into_iter().map(decode).collect()
 }
 
-fn out_of_range(field: &'static str, got: u32) -> DecodeError {
-    DecodeError::OutOfRange { field, got: u64::from(got) }
+fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
+    DecodeError::OutOfRange { field, got: got.try_into().unwrap_or(u64::MAX) }
 }
 
 /// Returns the code of `of`. The codes are the positions in `codes`, counted from 1. The order must never change.
@@ -243,7 +243,7 @@ macro_rules! smaller {
                 *self as $number
             }
             fn from_wire(wire: $number, field: &'static str) -> Result<Self, DecodeError> {
-                Self::try_from(wire).map_err(|_| DecodeError::OutOfRange { field, got: wire.into() })
+                Self::try_from(wire).map_err(|_| out_of_range(field, wire))
             }
         }
     )*};

@@ -75,11 +75,9 @@ convert! {
     }
 }
 
-fn decode_boot(
-    schema::Boot { store, number, lives }: schema::Boot,
-) -> Result<(StoreId, LastBoot), DecodeError> {
-    check_limit("boots of one number", lives.len(), LIVES_MAX)?;
-    Ok((StoreId(store), LastBoot { number, lives: lives.into_iter().collect() }))
+fn decode_boot(boot: schema::Boot) -> Result<(StoreId, LastBoot), DecodeError> {
+    check_limit("boots of one number", boot.lives.len(), LIVES_MAX)?;
+    Ok((StoreId(boot.store), LastBoot { number: boot.number, lives: boot.lives.into_iter().collect() }))
 }
 
 convert! {
@@ -156,7 +154,7 @@ impl TryFrom<schema::Ring> for Ring {
         let decode_next = |schema::NextOwners { phase, owners }| {
             Ok::<_, DecodeError>((Phase::from_wire(phase, "phase")?, decode_owners(&nodes, &owners)?))
         };
-        let refused = |_| DecodeError::OutOfRange { field: "ring.owners", got: ring.owners.len() as u64 };
+        let refused = |_| out_of_range("ring.owners", ring.owners.len());
         let (epoch, next) = (RingEpoch(ring.epoch), ring.next.map(decode_next).transpose()?);
         match ring.partitions {
             0 => Self::from_parts(epoch, owners, next),

@@ -8,7 +8,7 @@ use cartwheel_core::membership::Bucket;
 use cartwheel_core::ring::Partition;
 use prost::encoding::{decode_varint, encode_varint};
 
-use super::{Wire, required, unknown};
+use super::{Wire, out_of_range, required, unknown};
 use crate::error::{DecodeError, check_limit};
 use crate::key::check_parts;
 use crate::limits::{KEY_BYTES_MAX, PARTITIONS_MAX, TERM_BYTES_MAX};
@@ -57,10 +57,9 @@ fn decode_partitions(partitions: &schema::Partitions) -> Result<Vec<Partition>, 
     let (mut varints, mut next, mut all) = (partitions.varints.clone(), 0, Vec::new());
     while varints.has_remaining() {
         check_limit("partitions", all.len() + 1, PARTITIONS_MAX)?;
-        let out_of_range = |got| DecodeError::OutOfRange { field: "partitions", got };
         let gap = decode_varint(&mut varints)?;
         let partition = u32::try_from(gap).ok().and_then(|gap| gap.checked_add(next));
-        let partition = partition.filter(|it| *it < u32::MAX).ok_or(out_of_range(gap))?;
+        let partition = partition.filter(|it| *it < u32::MAX).ok_or(out_of_range("partitions", gap))?;
         all.push(Partition(partition));
         next = partition + 1;
     }

@@ -75,18 +75,12 @@ impl ClockPositions<'_> {
         dots.into_iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter]).collect()
     }
 
-    fn last_dot_at(&self, position: u64) -> Result<Dot, DecodeError> {
-        let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
-        entry.copied().ok_or(DecodeError::OutOfRange { field: "place of an actor", got: position })
-    }
-
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot, DecodeError> {
-        let last = self.last_dot_at(position)?;
+        let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
+        let last = *entry.ok_or_else(|| out_of_range("place of an actor", position))?;
         match counter {
             0 => Err(DecodeError::ZeroCounter),
-            _ if counter > last.counter => {
-                Err(DecodeError::OutOfRange { field: "counter of a dot", got: counter })
-            }
+            _ if counter > last.counter => Err(out_of_range("counter of a dot", counter)),
             _ => Ok(Dot { counter, ..last }),
         }
     }
@@ -94,7 +88,7 @@ impl ClockPositions<'_> {
     fn decode_dots(&self, numbers: &[u64]) -> Result<DotSet, DecodeError> {
         let (pairs, rest) = numbers.as_chunks::<2>();
         if !rest.is_empty() {
-            return Err(DecodeError::OutOfRange { field: "numbers of dots", got: numbers.len() as u64 });
+            return Err(out_of_range("numbers of dots", numbers.len()));
         }
         pairs.iter().map(|&[position, counter]| self.decode_dot(position, counter)).collect()
     }
@@ -124,8 +118,7 @@ impl ClockPositions<'_> {
             let (requests, amounts) = (count.requests, count.amounts);
             check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
             if requests.len() != amounts.len() {
-                let got = amounts.len() as u64;
-                return Err(DecodeError::OutOfRange { field: "amounts of requests", got });
+                return Err(out_of_range("amounts of requests", amounts.len()));
             }
             let recent = requests.into_iter().zip(amounts);
             let count = Count {
@@ -227,7 +220,7 @@ impl TryFrom<schema::Hll> for Hll {
         if registers.is_empty() {
             registers.resize(1 << hll.precision, 0);
         }
-        let bad = |at: usize| DecodeError::OutOfRange { field: "registers of a HyperLogLog", got: at as u64 };
+        let bad = |at: usize| out_of_range("registers of a HyperLogLog", at);
         let (triples, rest) = hll.sparse.as_chunks::<3>();
         if !rest.is_empty() {
             return Err(bad(hll.sparse.len()));
@@ -265,11 +258,9 @@ impl TryFrom<schema::DeferredRemovals> for DeferredRemovals {
     }
 }
 
-convert! {
-    required Removal = schema::Removal {
-        [path, removed: "removal.removed"] {Removal { path, removed }} = {schema::Removal { path, removed }}
-            decode { check_limit("maps within maps", Vec::len(&path), DEPTH_MAX)?; }
-    }
+same_fields! {
+    Removal = schema::Removal [path, removed: "removal.removed"]
+    decode { check_limit("maps within maps", Vec::len(&path), DEPTH_MAX)?; }
 }
 
 convert! {

@@ -11,7 +11,7 @@ use cartwheel_core::{
 };
 
 use super::cluster::{decode_staged, encode_entry, encode_staged, props};
-use super::{Wire, unknown};
+use super::{Wire, out_of_range, unknown};
 use crate::error::DecodeError;
 use crate::schema::NoData;
 use crate::schema::cluster::{Entry, StagedChange, WrittenProps};
@@ -165,7 +165,7 @@ fn decode_plan(plan: schema::Plan) -> Result<Plan, DecodeError> {
     let ring = match plan.ring {
         Some(ring) => ring.try_into()?,
         None => Ring::from_parts(RingEpoch(0), before.clone(), Some((Phase::Copying, after.clone())))
-            .map_err(|_| DecodeError::OutOfRange { field: "plan.before", got: before.len() as u64 })?,
+            .map_err(|_| out_of_range("plan.before", before.len()))?,
     };
     let changes = plan.changes.into_iter().map(decode_staged).collect::<Result<_, _>>()?;
     Ok(Plan { changes, before, after, ring })

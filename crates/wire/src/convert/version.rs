@@ -2,7 +2,7 @@ use cartwheel_core::replica::Record;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
 
-use super::{Wire, nodes};
+use super::{Wire, nodes, out_of_range};
 use crate::error::DecodeError;
 use crate::schema::version as schema;
 use crate::schema::{FlatMessage, NoData};
@@ -17,7 +17,7 @@ convert! {
                     return Err(DecodeError::ZeroCounter);
                 }
                 if counter > Dot::COUNTER_MAX {
-                    return Err(DecodeError::OutOfRange { field: "counter of a dot", got: counter });
+                    return Err(out_of_range("counter of a dot", counter));
                 }
             }
     }
@@ -57,16 +57,12 @@ convert! {
     }
 }
 
-convert! {
-    required Version = schema::Version {
-        [dot: "version.dot", past: "version.past", request, written_at, value: "version.value"]
-            {Version { dot, past, request, written_at, value }}
-            = {schema::Version { dot, past, request, written_at, value }}
-            decode {
-                if VersionVector::contains(&past, dot) {
-                    return Err(DecodeError::OwnPast(dot));
-                }
-            }
+same_fields! {
+    Version = schema::Version [dot: "version.dot", past: "version.past", request, written_at, value: "version.value"]
+    decode {
+        if VersionVector::contains(&past, dot) {
+            return Err(DecodeError::OwnPast(dot));
+        }
     }
 }
 

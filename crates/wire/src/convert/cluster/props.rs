@@ -68,7 +68,7 @@ pub(super) fn decode_type(written: WrittenType, n: u8) -> Result<(Vec<u8>, Bucke
 pub(super) fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>), DecodeError> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
-    props.check(n).map_err(|_| out_of_range("props", props.n_val.unwrap_or(n).into()))?;
+    props.check(n).map_err(|_| out_of_range("props", props.n_val.unwrap_or(n)))?;
     let bytes = bucket.bucket_type.len() + bucket.name.len();
     check_limit("bytes of a bucket's name", bytes, PROPS_NAME_BYTES_MAX)?;
     Ok((bucket, register))

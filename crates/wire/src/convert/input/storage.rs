@@ -113,6 +113,6 @@ convert! {
 fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>, DecodeError> {
     match halves.as_chunks::<2>() {
         (pairs, []) => Ok(pairs.iter().map(|&[high, low]| TreeHash(from_halves(high, low))).collect()),
-        _ => Err(out_of_range("halves of hashes", u32::try_from(halves.len()).unwrap_or(u32::MAX))),
+        _ => Err(out_of_range("halves of hashes", halves.len())),
     }
 }
