@@ -165,13 +165,8 @@ impl Head {
             values: if head.hashes { Values::Hashes } else { Values::Whole },
             software: head.software,
         };
-        Ok(Self {
-            origin,
-            place: head.place,
-            first: head.first,
-            since,
-            birth: head.birth.map(birth).transpose()?,
-        })
+        let birth = head.birth.map(birth).transpose()?;
+        Ok(Self { origin, place: head.place, first: head.first, since, birth })
     }
 }
 

@@ -108,21 +108,19 @@ impl Engine {
         let mut copy = Builder::new(to)?;
         for keyspace in KEYSPACES {
             self.check_can_continue(to)?;
-            copy.add(
-                keyspace,
-                snapshot.iter(keyspace).map(|entry| {
-                    let (key, value) = entry?;
-                    let bytes = key.len() + value.len();
-                    copied.records += u64::from(keyspace == Keyspace::Records);
-                    copied.bytes += bytes as u64;
-                    bytes_since_check += bytes;
-                    if bytes_since_check >= CHECK_INTERVAL_BYTES {
-                        self.check_can_continue(to)?;
-                        bytes_since_check = 0;
-                    }
-                    Ok((key, value))
-                }),
-            )?;
+            let entries = snapshot.iter(keyspace).map(|entry| {
+                let (key, value) = entry?;
+                let bytes = key.len() + value.len();
+                copied.records += u64::from(keyspace == Keyspace::Records);
+                copied.bytes += bytes as u64;
+                bytes_since_check += bytes;
+                if bytes_since_check >= CHECK_INTERVAL_BYTES {
+                    self.check_can_continue(to)?;
+                    bytes_since_check = 0;
+                }
+                Ok((key, value))
+            });
+            copy.add(keyspace, entries)?;
         }
         self.check_can_continue(to)?;
         copy.finish()?;

@@ -55,6 +55,11 @@ impl WorkerState {
     /// Executes one step of the queued work.
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
         let Self { engine, completions, job, .. } = self;
+        let read = |requests: &Receiver<_>, when_idle| {
+            Step::run(requests, when_idle, |first| {
+                reader::execute_batch(engine, completions, first, requests);
+            })
+        };
         match job {
             Job::Commit(committer, updates) => {
                 if committer.sync_if_due() {
@@ -66,14 +71,9 @@ impl WorkerState {
                 }
                 Step::run(updates, when_idle, |received| committer.commit(received, updates))
             }
-            Job::Read(requests) => Step::run(requests, when_idle, |first| {
-                reader::execute_batch(engine, completions, first, requests);
-            }),
+            Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
-                let when_idle = if builder.is_idle { when_idle } else { IdlePolicy::Return };
-                let step = Step::run(requests, when_idle, |first| {
-                    reader::execute_batch(engine, completions, first, requests);
-                });
+                let step = read(requests, if builder.is_idle { when_idle } else { IdlePolicy::Return });
                 match step != Step::Ended && build_trees(builder, engine, completions) {
                     true => Step::Done,
                     false => step,

@@ -348,12 +348,9 @@ impl DatabaseState {
             return Ok(());
         }
         let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
-        let entries = maps.entries(keyspace);
-        self.add_tables(
-            keyspace,
-            span,
-            entries.map(|(key, sequence, value)| Ok((key.clone(), sequence, value.clone()))),
-        )
+        let entries =
+            maps.entries(keyspace).map(|(key, sequence, value)| (key.clone(), sequence, value.clone()));
+        self.add_tables(keyspace, span, entries.map(Ok))
     }
 
     /// Writes `entries`, which must be in the order of their keys, to new tables. After a failure, the function
