@@ -3,9 +3,9 @@
 //! Both ways differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real
 //! node. If the caller runs the workers, the store tells it when a request has been queued.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::sync::{Arc, Mutex};
-use std::thread;
 
 use cartwheel_core::storage::{StorageCompletion, StorageRequest};
 
@@ -42,14 +42,24 @@ pub struct WorkerState {
 impl WorkerState {
     /// Executes the queued requests, and waits for more, until the queue is closed.
     pub fn run(mut self) {
-        let _guard =
-            PanicGuard { engine: Arc::clone(&self.engine), completions: Arc::clone(&self.completions) };
-        while self.step(IdlePolicy::Wait) != Step::Ended {}
+        let work = AssertUnwindSafe(|| while self.step(IdlePolicy::Wait) != Step::Ended {});
+        if let Err(panic) = catch_unwind(work) {
+            // A thread that panics has a bug, and leaves requests without a completion. So the other threads must stop too,
+            // and the core must learn about the failure.
+            self.engine.fence();
+            (self.completions)(vec![StorageCompletion::SyncFailed]);
+            resume_unwind(panic);
+        }
     }
 
     /// Executes one step of the queued work.
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
         let Self { engine, completions, job, .. } = self;
+        let read = |requests: &Receiver<_>, when_idle| {
+            Step::run(requests, when_idle, |first| {
+                reader::execute_batch(engine, completions, first, requests);
+            })
+        };
         match job {
             Job::Commit(committer, updates) => {
                 if committer.sync_if_due() {
@@ -61,14 +71,9 @@ impl WorkerState {
                 }
                 Step::run(updates, when_idle, |received| committer.commit(received, updates))
             }
-            Job::Read(requests) => Step::run(requests, when_idle, |first| {
-                reader::execute_batch(engine, completions, first, requests);
-            }),
+            Job::Read(requests) => read(requests, when_idle),
             Job::Scan(builder, requests) => {
-                let when_idle = if builder.is_idle { when_idle } else { IdlePolicy::Return };
-                let step = Step::run(requests, when_idle, |first| {
-                    reader::execute_batch(engine, completions, first, requests);
-                });
+                let step = read(requests, if builder.is_idle { when_idle } else { IdlePolicy::Return });
                 match step != Step::Ended && build_trees(builder, engine, completions) {
                     true => Step::Done,
                     false => step,
@@ -138,22 +143,6 @@ impl Worker {
         let state = lock(&self.0).take();
         if let Some(mut state) = state {
             while state.step(IdlePolicy::Return) == Step::Done {}
-        }
-    }
-}
-
-/// Fences the store when the thread panics. A thread that panics has a bug, and leaves requests without a completion.
-/// So the other threads must stop too, and the core must learn about the failure.
-struct PanicGuard {
-    engine: Arc<Engine>,
-    completions: Completions,
-}
-
-impl Drop for PanicGuard {
-    fn drop(&mut self) {
-        if thread::panicking() {
-            self.engine.fence();
-            (self.completions)(vec![StorageCompletion::SyncFailed]);
         }
     }
 }

@@ -72,6 +72,17 @@ macro_rules! convert {
     };
 }
 
+/// Converts a struct to a message with the same fields, and back. The list and `decode` are as in `convert`.
+macro_rules! same_fields {
+    ($core:ident = $wire:path [$($field:ident $(: $name:literal)?),*] $(decode $checks:tt)?) => {
+        convert! {
+            required $core = $wire {
+                [$($field $(: $name)?),*] {$core { $($field),* }} = {$wire { $($field),* }} $(decode $checks)?
+            }
+        }
+    };
+}
+
 /// Makes a message or a choice the type of a field, based on `From` and `TryFrom`. The function [`required`] or
 /// [`required_choice`] returns the error for a missing one.
 macro_rules! wire {
@@ -151,8 +162,8 @@ fn decode_list<S, T, L: FromIterator<T>, const MAX: usize>(
     checked_items(what, list)?.into_iter().map(decode).collect()
 }
 
-fn out_of_range(field: &'static str, got: u32) -> DecodeError {
-    DecodeError::OutOfRange { field, got: u64::from(got) }
+fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
+    DecodeError::OutOfRange { field, got: got.try_into().unwrap_or(u64::MAX) }
 }
 
 /// Returns the code of `of`. The codes are the positions in `codes`, counted from 1. The order must never change.
@@ -197,16 +208,16 @@ macro_rules! wrapped {
     ($($type:ident($number:ty)),*) => {$(
         impl Wire<$number> for $type {
             fn to_wire(&self) -> $number {
-                self.0
+                self.0.to_wire()
             }
-            fn from_wire(wire: $number, _: &'static str) -> Result<Self, DecodeError> {
-                Ok(Self(wire))
+            fn from_wire(wire: $number, name: &'static str) -> Result<Self, DecodeError> {
+                Wire::from_wire(wire, name).map(Self)
             }
         }
     )*};
 }
 wrapped!(CallId(u64), NodeId(u64), OpId(u64), StoreId(u64), Ticket(u64), WallTime(u64), RingEpoch(u64));
-wrapped!(Partition(u32));
+wrapped!(Partition(u32), Leaf(u32));
 
 macro_rules! in_halves {
     ($($type:ident: $halves:ident),*) => {$(
@@ -232,21 +243,12 @@ macro_rules! smaller {
                 *self as $number
             }
             fn from_wire(wire: $number, field: &'static str) -> Result<Self, DecodeError> {
-                Self::try_from(wire).map_err(|_| DecodeError::OutOfRange { field, got: wire.into() })
+                Self::try_from(wire).map_err(|_| out_of_range(field, wire))
             }
         }
     )*};
 }
 smaller!(u8: u32, u16: u32, usize: u64);
-
-impl Wire<u32> for Leaf {
-    fn to_wire(&self) -> u32 {
-        self.0.into()
-    }
-    fn from_wire(wire: u32, name: &'static str) -> Result<Self, DecodeError> {
-        Wire::from_wire(wire, name).map(Self)
-    }
-}
 
 impl Wire<u64> for Duration {
     fn to_wire(&self) -> u64 {

@@ -4,6 +4,7 @@ mod op;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use cartwheel_core::datatype::{
     Count, Counter, DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag,
     Hll, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set, State,
@@ -28,8 +29,7 @@ impl From<&DataType> for schema::DataType {
             State::Map(map) => schema::State::Map(positions.encode_map(map)),
             State::Hll(hll) => schema::State::Hll(hll.into()),
             State::GSet(set) => {
-                let element = |value: &bytes::Bytes| schema::Element { value: value.clone(), dots: vec![] };
-                schema::State::GSet(set.iter().map(element).collect())
+                schema::State::GSet(set.iter().map(|it| positions.encode_element(it, [])).collect())
             }
         };
         let deferred = value.deferred();
@@ -75,18 +75,12 @@ impl ClockPositions<'_> {
         dots.into_iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter]).collect()
     }
 
-    fn last_dot_at(&self, position: u64) -> Result<Dot, DecodeError> {
-        let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
-        entry.copied().ok_or(DecodeError::OutOfRange { field: "place of an actor", got: position })
-    }
-
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot, DecodeError> {
-        let last = self.last_dot_at(position)?;
+        let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
+        let last = *entry.ok_or_else(|| out_of_range("place of an actor", position))?;
         match counter {
             0 => Err(DecodeError::ZeroCounter),
-            _ if counter > last.counter => {
-                Err(DecodeError::OutOfRange { field: "counter of a dot", got: counter })
-            }
+            _ if counter > last.counter => Err(out_of_range("counter of a dot", counter)),
             _ => Ok(Dot { counter, ..last }),
         }
     }
@@ -94,7 +88,7 @@ impl ClockPositions<'_> {
     fn decode_dots(&self, numbers: &[u64]) -> Result<DotSet, DecodeError> {
         let (pairs, rest) = numbers.as_chunks::<2>();
         if !rest.is_empty() {
-            return Err(DecodeError::OutOfRange { field: "numbers of dots", got: numbers.len() as u64 });
+            return Err(out_of_range("numbers of dots", numbers.len()));
         }
         pairs.iter().map(|&[position, counter]| self.decode_dot(position, counter)).collect()
     }
@@ -124,8 +118,7 @@ impl ClockPositions<'_> {
             let (requests, amounts) = (count.requests, count.amounts);
             check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
             if requests.len() != amounts.len() {
-                let got = amounts.len() as u64;
-                return Err(DecodeError::OutOfRange { field: "amounts of requests", got });
+                return Err(out_of_range("amounts of requests", amounts.len()));
             }
             let recent = requests.into_iter().zip(amounts);
             let count = Count {
@@ -139,12 +132,12 @@ impl ClockPositions<'_> {
         decode_list("counts", counter, count).map(Counter)
     }
 
+    fn encode_element<'b>(&self, value: &Bytes, dots: impl IntoIterator<Item = &'b Dot>) -> schema::Element {
+        schema::Element { value: value.clone(), dots: self.encode_dots(dots) }
+    }
+
     fn encode_set(&self, Set(elements): &Set) -> schema::Elements {
-        let element = |(value, dots): (&bytes::Bytes, &DotSet)| schema::Element {
-            value: value.clone(),
-            dots: self.encode_dots(dots.dots()),
-        };
-        elements.iter().map(element).collect()
+        elements.iter().map(|(value, dots)| self.encode_element(value, dots.dots())).collect()
     }
 
     fn decode_set(&self, set: schema::Elements) -> Result<Set, DecodeError> {
@@ -153,11 +146,7 @@ impl ClockPositions<'_> {
     }
 
     fn encode_register(&self, Register(values): &Register) -> schema::Elements {
-        let element = |(dot, value): (&Dot, &bytes::Bytes)| schema::Element {
-            value: value.clone(),
-            dots: self.encode_dots([dot]),
-        };
-        values.iter().map(element).collect()
+        values.iter().map(|(dot, value)| self.encode_element(value, [dot])).collect()
     }
 
     fn decode_register(&self, register: schema::Elements) -> Result<Register, DecodeError> {
@@ -176,9 +165,7 @@ impl ClockPositions<'_> {
             presence: self.encode_dots(entry.presence.dots()),
             value: Some(match &entry.value {
                 FieldValue::Counter(counter) => schema::FieldValue::Counter(self.encode_counter(counter)),
-                FieldValue::Register(register) => {
-                    schema::FieldValue::Register(self.encode_register(register))
-                }
+                FieldValue::Register(values) => schema::FieldValue::Register(self.encode_register(values)),
                 FieldValue::Map(map) => schema::FieldValue::Map(self.encode_map(map)),
                 FieldValue::Flag(Flag(dots)) => {
                     schema::FieldValue::Flag(schema::Dots { dots: self.encode_dots(dots.dots()) })
@@ -217,8 +204,8 @@ impl From<&Hll> for schema::Hll {
         });
         Self {
             precision: hll.precision().into(),
-            dense: if few { bytes::Bytes::new() } else { bytes::Bytes::copy_from_slice(registers) },
-            sparse: if few { sparse.collect() } else { bytes::Bytes::new() },
+            dense: if few { Bytes::new() } else { Bytes::copy_from_slice(registers) },
+            sparse: if few { sparse.collect() } else { Bytes::new() },
         }
     }
 }
@@ -233,7 +220,7 @@ impl TryFrom<schema::Hll> for Hll {
         if registers.is_empty() {
             registers.resize(1 << hll.precision, 0);
         }
-        let bad = |at: usize| DecodeError::OutOfRange { field: "registers of a HyperLogLog", got: at as u64 };
+        let bad = |at: usize| out_of_range("registers of a HyperLogLog", at);
         let (triples, rest) = hll.sparse.as_chunks::<3>();
         if !rest.is_empty() {
             return Err(bad(hll.sparse.len()));
@@ -271,11 +258,9 @@ impl TryFrom<schema::DeferredRemovals> for DeferredRemovals {
     }
 }
 
-convert! {
-    required Removal = schema::Removal {
-        [path, removed: "removal.removed"] {Removal { path, removed }} = {schema::Removal { path, removed }}
-            decode { check_limit("maps within maps", Vec::len(&path), DEPTH_MAX)?; }
-    }
+same_fields! {
+    Removal = schema::Removal [path, removed: "removal.removed"]
+    decode { check_limit("maps within maps", Vec::len(&path), DEPTH_MAX)?; }
 }
 
 convert! {
@@ -288,8 +273,4 @@ convert! {
 
 codes!("kind of field", FieldKind: Counter, Register, Map, Flag, Set);
 
-convert! {
-    required Field = schema::Field {
-        [name, kind] {Field { name, kind }} = {schema::Field { name, kind }}
-    }
-}
+same_fields! { Field = schema::Field [name, kind] }

@@ -11,7 +11,7 @@ use cartwheel_core::{
 };
 
 use super::cluster::{decode_staged, encode_entry, encode_staged, props};
-use super::{Wire, unknown};
+use super::{Wire, out_of_range, unknown};
 use crate::error::DecodeError;
 use crate::schema::NoData;
 use crate::schema::cluster::{Entry, StagedChange, WrittenProps};
@@ -96,11 +96,7 @@ convert! {
     }
 }
 
-convert! {
-    required AdminRequest = schema::AdminRequest {
-        [call, op: "admin_request.op"] {AdminRequest { call, op }} = {schema::AdminRequest { call, op }}
-    }
-}
+same_fields! { AdminRequest = schema::AdminRequest [call, op: "admin_request.op"] }
 
 convert! {
     required_choice AdminOp = schema::AdminOp {
@@ -154,12 +150,12 @@ fn decode_type(written: WrittenProps) -> Result<(Vec<u8>, Props), DecodeError> {
 }
 
 fn encode_plan(plan: &Plan) -> schema::Plan {
-    let nodes = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+    let changes = plan.changes.iter().map(encode_staged).collect();
     schema::Plan {
-        changes: plan.changes.iter().map(encode_staged).collect(),
-        before: nodes(&plan.before),
-        after: nodes(&plan.after),
-        ring: Some((&plan.ring).into()),
+        changes,
+        before: plan.before.to_wire(),
+        after: plan.after.to_wire(),
+        ring: plan.ring.to_wire(),
     }
 }
 
@@ -169,7 +165,7 @@ fn decode_plan(plan: schema::Plan) -> Result<Plan, DecodeError> {
     let ring = match plan.ring {
         Some(ring) => ring.try_into()?,
         None => Ring::from_parts(RingEpoch(0), before.clone(), Some((Phase::Copying, after.clone())))
-            .map_err(|_| DecodeError::OutOfRange { field: "plan.before", got: before.len() as u64 })?,
+            .map_err(|_| out_of_range("plan.before", before.len()))?,
     };
     let changes = plan.changes.into_iter().map(decode_staged).collect::<Result<_, _>>()?;
     Ok(Plan { changes, before, after, ring })

@@ -2,7 +2,7 @@ use cartwheel_core::replica::Record;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
 
-use super::{Wire, nodes};
+use super::{Wire, nodes, out_of_range};
 use crate::error::DecodeError;
 use crate::schema::version as schema;
 use crate::schema::{FlatMessage, NoData};
@@ -17,7 +17,7 @@ convert! {
                     return Err(DecodeError::ZeroCounter);
                 }
                 if counter > Dot::COUNTER_MAX {
-                    return Err(DecodeError::OutOfRange { field: "counter of a dot", got: counter });
+                    return Err(out_of_range("counter of a dot", counter));
                 }
             }
     }
@@ -57,33 +57,22 @@ convert! {
     }
 }
 
+same_fields! {
+    Version = schema::Version [dot: "version.dot", past: "version.past", request, written_at, value: "version.value"]
+    decode {
+        if VersionVector::contains(&past, dot) {
+            return Err(DecodeError::OwnPast(dot));
+        }
+    }
+}
+
 convert! {
-    required Version = schema::Version {
-        [dot: "version.dot", past: "version.past", request, written_at, value: "version.value"]
-            {Version { dot, past, request, written_at, value }}
-            = {schema::Version { dot, past, request, written_at, value }}
-            decode {
-                if VersionVector::contains(&past, dot) {
-                    return Err(DecodeError::OwnPast(dot));
-                }
-            }
+    required Siblings = schema::Siblings {
+        [] {siblings} = {versions}
+            encode { let versions = siblings.versions().iter().map(Into::into).collect(); }
+            decode { let siblings = Siblings::from_versions(Wire::from_wire(versions, "siblings")?); }
     }
 }
-
-impl From<&Siblings> for schema::Siblings {
-    fn from(siblings: &Siblings) -> Self {
-        siblings.versions().iter().map(Into::into).collect()
-    }
-}
-
-impl TryFrom<schema::Siblings> for Siblings {
-    type Error = DecodeError;
-    fn try_from(siblings: schema::Siblings) -> Result<Self, DecodeError> {
-        Wire::from_wire(siblings, "siblings").map(Self::from_versions)
-    }
-}
-
-wire!(required Siblings = schema::Siblings);
 
 convert! {
     required Record = schema::Record {

@@ -90,12 +90,7 @@ convert! {
     }
 }
 
-convert! {
-    required Change = schema::StateChange {
-        [siblings: "applied.siblings", dot, newly_owed] {Change { siblings, dot, newly_owed }}
-            = {schema::StateChange { siblings, dot, newly_owed }}
-    }
-}
+same_fields! { Change = schema::StateChange [siblings: "applied.siblings", dot, newly_owed] }
 
 convert! {
     required (Key, Siblings) = schema::KeyedRecord {
@@ -118,6 +113,6 @@ convert! {
 fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>, DecodeError> {
     match halves.as_chunks::<2>() {
         (pairs, []) => Ok(pairs.iter().map(|&[high, low]| TreeHash(from_halves(high, low))).collect()),
-        _ => Err(out_of_range("halves of hashes", u32::try_from(halves.len()).unwrap_or(u32::MAX))),
+        _ => Err(out_of_range("halves of hashes", halves.len())),
     }
 }
