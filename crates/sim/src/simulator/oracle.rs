@@ -413,7 +413,7 @@ impl Oracle {
                 self.on_coordinated(snapshot, node + 1, key, (&**write, may_prune), before, change);
             }
             Update::CoordinateWithin { coordinate, .. } => {
-                self.on_update(snapshot, node, key, coordinate, before, change);
+                return self.on_update(snapshot, node, key, coordinate, before, change);
             }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
