@@ -7,8 +7,7 @@
 //! | rest | payload: the state in protobuf ([`cartwheel_wire::encode_cluster`]) |
 //!
 //! A missing or damaged file does not prevent the node from starting. If the store has records, the node treats them as
-//! the remaining data of a damaged store: it asks its peers for the state, puts the directory aside, and fetches its
-//! data again.
+//! the remaining data of a damaged store: it asks its peers for the state, and fetches its data again.
 
 use std::fs;
 use std::io;
@@ -51,7 +50,7 @@ pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
     };
     if let Err(reason) = &decoded {
         let path = path.display();
-        tracing::error!(%path, reason, "the cluster's state is damaged: the node puts its data aside, and fetches it from the others");
+        tracing::error!(%path, reason, "the cluster's state is damaged: the node fetches it, and its data, from the others");
     }
     Ok(decoded.ok())
 }
