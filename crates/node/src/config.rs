@@ -321,6 +321,7 @@ impl ConfigFile {
         ] {
             *setting = value.map_or(*setting, Duration::from_millis);
         }
+        core.reap_after = core.reap_after.max(Some(core.request_timeout));
         for (value, setting) in [
             (self.reap_after_ms, &mut core.reap_after),
             (self.background_latency_target_ms, &mut core.background_latency_target),
@@ -498,6 +499,7 @@ mod tests {
         let (reap, target) = (Some(Duration::from_secs(10)), Some(Duration::from_millis(50)));
         assert_eq!(with("reap_after_ms = 0"), (None, target));
         assert_eq!(with("reap_after_ms = 20000"), (Some(Duration::from_secs(20)), target));
+        assert_eq!(with("request_timeout_ms = 20000"), (Some(Duration::from_secs(20)), target));
         assert_eq!(with("background_latency_target_ms = 0"), (reap, None));
         assert_eq!(with(""), (reap, target));
     }
