@@ -79,22 +79,8 @@ pub fn run(args: &Args) -> CommandResult {
 
 /// Parses a time in the format of reports (`2.310 s` or `2.31s`) or of scenario files (`1m 3s 5ms`).
 pub fn parse_time(text: &str) -> Result<Span, String> {
-    let number = text.strip_suffix('s').map(str::trim_end);
-    if let Some((whole, part)) = number.and_then(|number| number.split_once('.')) {
-        let is_number =
-            |digits: &str| !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
-        if is_number(whole) && is_number(part) && part.len() <= 9 {
-            let ns = format!("{part:0<9}").parse::<u64>().ok();
-            let seconds = whole.parse::<u64>().ok().and_then(|whole| whole.checked_mul(1_000_000_000));
-            if let Some(ns) = seconds.zip(ns).and_then(|(seconds, ns)| seconds.checked_add(ns)) {
-                return Ok(Span::from_ns(ns));
-            }
-        }
-    }
     let parsed = humantime::parse_duration(text).ok().and_then(|time| u64::try_from(time.as_nanos()).ok());
-    parsed
-        .map(Span::from_ns)
-        .ok_or_else(|| "allowed: a time with its unit, such as 2.31s, 850ms or `1m 3s`".into())
+    Ok(Span::from_ns(parsed.ok_or("allowed: a time with its unit, such as 2.31s, 850ms or `1m 3s`")?))
 }
 
 #[cfg(test)]

@@ -20,14 +20,11 @@ impl FromStr for TimeArg {
 
     /// Parses `2.31s`, or a date such as `2026-11-28T20:13:01.5Z`. The `T` can be a space, and the `Z` is optional.
     fn from_str(text: &str) -> Result<Self, String> {
-        match humantime::parse_rfc3339_weak(text) {
-            Ok(at) => {
-                let since =
-                    at.duration_since(SystemTime::UNIX_EPOCH).map_err(|_| "allowed: a date after 1970")?;
-                Ok(Self::WallClock(u64::try_from(since.as_micros()).unwrap_or(u64::MAX)))
-            }
-            Err(_) => parse_time(text).map(Self::SinceStart),
-        }
+        let Ok(at) = humantime::parse_rfc3339_weak(text) else {
+            return parse_time(text).map(Self::SinceStart);
+        };
+        let since = at.duration_since(SystemTime::UNIX_EPOCH).map_err(|_| "allowed: a date after 1970")?;
+        Ok(Self::WallClock(u64::try_from(since.as_micros()).unwrap_or(u64::MAX)))
     }
 }
 
@@ -36,14 +33,12 @@ impl TimeArg {
     pub fn to_offset_ns(self, base_us: u64) -> Result<u64, String> {
         match self {
             Self::SinceStart(span) => Ok(span.ns()),
-            Self::WallClock(us) => match us.checked_sub(base_us) {
-                Some(after) => Ok(after.saturating_mul(1_000)),
-                None => Err(format!(
-                    "{}: nothing is recorded before {}",
-                    format_wall_time(us),
-                    format_wall_time(base_us)
-                )),
-            },
+            Self::WallClock(us) if us >= base_us => Ok((us - base_us).saturating_mul(1_000)),
+            Self::WallClock(us) => Err(format!(
+                "{}: nothing is recorded before {}",
+                format_wall_time(us),
+                format_wall_time(base_us)
+            )),
         }
     }
 }
