@@ -13,9 +13,8 @@ mod security;
 
 use std::process::ExitCode;
 
-use crate::cluster::access;
-use crate::cluster::client::{self, Client};
-use crate::output::CommandResult;
+use crate::cluster::{access, client, show};
+use crate::output::{CommandResult, print_line, print_success};
 
 #[derive(clap::Args)]
 #[command(after_help = "Exit status: 0 if the command succeeded, 1 if it failed, 2 on bad input.")]
@@ -48,16 +47,20 @@ enum Command {
 
 pub fn run(Args { command, access }: Args) -> CommandResult {
     let client = access.client()?;
-    Ok(client::run_command(async move { run_command(command, &client).await }))
+    Ok(client::run_command(async {
+        match command {
+            Command::BucketType(command) => bucket_type::run(command, &client).await,
+            Command::Security(command) => security::run(command, &client).await,
+            Command::Cluster(command) => cluster::run(command, &client).await,
+            Command::Status => cluster::stats(&client).await,
+            Command::MemberStatus => print_success(&show::status(&client.cluster().await?)),
+            Command::RingStatus => print_success(&show::ring(&client.cluster().await?)),
+        }
+    }))
 }
 
-async fn run_command(command: Command, client: &Client) -> Result<ExitCode, String> {
-    match command {
-        Command::BucketType(command) => bucket_type::run(command, client).await,
-        Command::Security(command) => security::run(command, client).await,
-        Command::Cluster(command) => cluster::run(command, client).await,
-        Command::Status => cluster::stats(client).await,
-        Command::MemberStatus => cluster::member_status(client).await,
-        Command::RingStatus => cluster::ring_status(client).await,
-    }
+/// Prints the reason to standard output, as Riak does.
+fn print_refusal(why: &str) -> Result<ExitCode, String> {
+    print_line(&why);
+    Ok(ExitCode::FAILURE)
 }

@@ -14,7 +14,7 @@ use cartwheel_node::{
 use serde::Serialize;
 
 use self::client::Client;
-use crate::output::{CommandResult, print_line, quoted, to_json};
+use crate::output::{CommandResult, print_line, print_success, quoted, to_json};
 
 /// The maximum time for a backup. The node reads its whole disk.
 const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
@@ -125,16 +125,15 @@ pub fn run(args: Args) -> CommandResult {
     Ok(client::run_command(run_command(args, client)))
 }
 
-async fn run_command(Args { command, json, .. }: Args, client: Client) -> Result<ExitCode, String> {
+async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Result<ExitCode, String> {
     let change = ChangeReport::new;
     let change = match command {
         Command::Status => return print_result(json, &client.cluster().await?, show::status),
         Command::Ready => return print_result(json, &client.ready().await?, Clone::clone),
         Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
         Command::Backup { name } => {
-            let request = BackupRequest { name };
-            let copied: BackupReport =
-                client.post_within(BACKUP_TIMEOUT, "/cartwheel/backup", &request).await?;
+            client.response_timeout = BACKUP_TIMEOUT;
+            let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
             return print_result(json, &copied, |BackupReport { path, records, bytes }| {
                 format!("copied {records} keys, {bytes} bytes, to {path} on the node's machine")
             });
@@ -207,8 +206,7 @@ fn print_result<T: Serialize>(
     what: &T,
     show: impl FnOnce(&T) -> String,
 ) -> Result<ExitCode, String> {
-    print_line(&if json { to_json(what) } else { show(what) });
-    Ok(ExitCode::SUCCESS)
+    print_success(&if json { to_json(what) } else { show(what) })
 }
 
 #[derive(Serialize)]

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use cartwheel_node::Settings;
 
-use crate::output::{CommandResult, print_line, report_bad_input};
+use crate::output::{CommandResult, print_line, print_success, report_bad_input};
 use crate::serve::environment;
 
 #[derive(clap::Subcommand)]
@@ -38,15 +38,14 @@ pub fn run(command: &Command) -> CommandResult {
                     Err(error) => status = report_bad_input(&error),
                 }
             }
-            return Ok(status);
+            Ok(status)
         }
         Command::Show { file } => {
             let settings = Settings::load_with(file, environment())?;
-            print_line(&toml::to_string(&settings.with_defaults())?.trim_end());
+            print_success(&toml::to_string(&settings.with_defaults())?.trim_end())
         }
-        Command::Example => print_line(&example().trim_end()),
+        Command::Example => print_success(&example().trim_end()),
     }
-    Ok(ExitCode::SUCCESS)
 }
 
 fn check(path: &Path) -> Result<String, String> {

@@ -26,6 +26,7 @@ mod sweep;
 mod table;
 mod usage;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cartwheel_allocator as _;
@@ -96,9 +97,13 @@ enum Command {
     ///
     /// For bash, write it to `/etc/bash_completion.d/cartwheel`. For fish, write it to `~/.config/fish/completions/cartwheel.fish`. For zsh,
     /// write it to a file `_cartwheel` in a directory of `$fpath`.
-    Completions(manual::CompletionsArgs),
+    Completions { shell: clap_complete::Shell },
     /// Print the manual page, or write the pages of all commands.
-    Man(manual::ManArgs),
+    Man {
+        /// Write a page for each command to this directory, such as /usr/local/share/man/man1.
+        #[arg(long)]
+        dir: Option<PathBuf>,
+    },
 }
 
 /// The version with the commit, if `build.rs` knows it.
@@ -126,8 +131,8 @@ fn main() -> ExitCode {
         Command::Museum(args) => museum::run(&args),
         Command::Sweep(args) => sweep::run(&args),
         Command::Shrink(args) => shrink::run(&args),
-        Command::Completions(args) => manual::completions(&args),
-        Command::Man(args) => manual::man(&args),
+        Command::Completions { shell } => manual::completions(shell),
+        Command::Man { dir } => manual::man(dir.as_deref()),
     };
     let status = result.unwrap_or_else(|why| output::report_bad_input(&why));
     output::unwritten_result().map_or(status, |why| output::report_bad_input(&why))

@@ -35,6 +35,12 @@ pub fn unwritten_result() -> Option<String> {
     WRITE_ERROR.get().map(|error| format!("the result could not be written to standard output: {error}"))
 }
 
+/// Prints the result of a command that has succeeded, and returns the exit status for it.
+pub fn print_success<E>(result: &impl Display) -> Result<ExitCode, E> {
+    print_line(result);
+    Ok(ExitCode::SUCCESS)
+}
+
 pub fn print_report(report: &(impl Display + Serialize), json: bool) {
     if json { print_line(&to_json(report)) } else { print_line(report) }
 }

@@ -1,11 +1,10 @@
 //! `cartwheel restore` restores the data of a node from a backup.
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 
 use cartwheel_node::{RestoreTarget, Settings};
 
-use crate::output::{CommandResult, print_line};
+use crate::output::{CommandResult, print_success};
 use crate::serve::environment;
 
 #[derive(clap::Args)]
@@ -29,6 +28,5 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
     cartwheel_node::restore(&settings, backup, identity)?;
     let (backup, data) = (backup.display(), settings.file.data.display());
-    print_line(&format!("{backup} is in its place as {data}; start the node"));
-    Ok(ExitCode::SUCCESS)
+    print_success(&format!("{backup} is in its place as {data}; start the node"))
 }

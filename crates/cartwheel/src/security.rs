@@ -1,9 +1,6 @@
 //! `cartwheel security` hashes passwords for a file with users.
 
-use std::io::BufRead;
-use std::process::ExitCode;
-
-use crate::output::{CommandResult, print_line};
+use crate::output::{CommandResult, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -14,13 +11,11 @@ pub enum Command {
 pub fn hash() -> CommandResult {
     let mut line = String::new();
     std::io::stdin()
-        .lock()
         .read_line(&mut line)
         .map_err(|error| format!("security hash: standard input: {error}"))?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
         return Err("security hash: no password; give one line on standard input".into());
     }
-    print_line(&cartwheel_node::hash_password(password));
-    Ok(ExitCode::SUCCESS)
+    print_success(&cartwheel_node::hash_password(password))
 }

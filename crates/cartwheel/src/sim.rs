@@ -10,7 +10,7 @@ use cartwheel_sim::report::page;
 use cartwheel_sim::{Report, Scenario, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-use crate::output::{CommandResult, print_line, print_progress, print_report, progress_bar};
+use crate::output::{CommandResult, print_progress, print_report, print_success, progress_bar};
 use crate::record::{TraceArgs, write_file};
 use crate::scenario;
 
@@ -24,11 +24,35 @@ pub enum Command {
     ///
     /// The same scenario and seed give the same trace digest on every machine. The exit status is 0 if the expectations
     /// of the scenario are met, 1 if not, and 2 on bad input.
-    Run(RunArgs),
+    Run {
+        /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+        scenario: PathBuf,
+        /// The seed for all random choices. The default is the seed in the file, or 1.
+        #[arg(long)]
+        seed: Option<u64>,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
     /// List the built-in scenarios. Every command that takes a scenario file also takes their names.
-    List(ListArgs),
+    List {
+        /// Print the file of this scenario instead, for example to change a copy of it.
+        #[arg(long, value_name = "NAME")]
+        show: Option<String>,
+    },
     /// Run the random scenario of one seed. `cartwheel fuzz` runs many of these (the general swarm).
-    Swarm(SwarmArgs),
+    Swarm {
+        /// The seed, which also determines the scenario.
+        #[arg(long)]
+        seed: u64,
+        /// Let the clients use data types, as with `cartwheel fuzz --data-types`.
+        #[arg(long)]
+        data_types: bool,
+        /// Print the scenario of this seed as a file, and do not run it.
+        #[arg(long)]
+        show: bool,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
 }
 
 #[derive(clap::Args, Default)]
@@ -46,61 +70,21 @@ pub struct OutputArgs {
     trace: TraceArgs,
 }
 
-#[derive(clap::Args)]
-pub struct ListArgs {
-    /// Print the file of this scenario instead, for example to change a copy of it.
-    #[arg(long, value_name = "NAME")]
-    show: Option<String>,
-}
-
-#[derive(clap::Args)]
-pub struct SwarmArgs {
-    /// The seed, which also determines the scenario.
-    #[arg(long)]
-    seed: u64,
-    /// Let the clients use data types, as with `cartwheel fuzz --data-types`.
-    #[arg(long)]
-    data_types: bool,
-    /// Print the scenario of this seed as a file, and do not run it.
-    #[arg(long)]
-    show: bool,
-    #[command(flatten)]
-    output: OutputArgs,
-}
-
-#[derive(clap::Args)]
-pub struct RunArgs {
-    /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
-    scenario: PathBuf,
-    /// The seed for all random choices. The default is the seed in the file, or 1.
-    #[arg(long)]
-    seed: Option<u64>,
-    #[command(flatten)]
-    output: OutputArgs,
-}
-
 pub fn run(command: Command) -> CommandResult {
     match command {
-        Command::Run(args) => {
-            let scenario = scenario::load(&args.scenario)?;
-            let seed = args.seed.or(scenario.seed).unwrap_or(1);
-            run_scenario(scenario, seed, &args.output)
+        Command::Run { scenario, seed, output } => {
+            let scenario = scenario::load(&scenario)?;
+            let seed = seed.or(scenario.seed).unwrap_or(1);
+            run_scenario(scenario, seed, &output)
         }
-        Command::List(args) => {
-            match &args.show {
-                Some(name) => print_line(&scenario::text(name)?.trim_end()),
-                None => print_line(&scenario::list()?),
-            }
-            Ok(ExitCode::SUCCESS)
+        Command::List { show: Some(name) } => print_success(&scenario::text(&name)?.trim_end()),
+        Command::List { show: None } => print_success(&scenario::list()?),
+        Command::Swarm { seed, data_types, show: true, .. } => {
+            let scenario = Scenario { seed: Some(seed), ..swarm_scenario(seed, data_types) };
+            print_success(&toml::to_string(&scenario)?.trim_end())
         }
-        Command::Swarm(args) => {
-            let scenario = swarm_scenario(args.seed, args.data_types);
-            if args.show {
-                let scenario = Scenario { seed: Some(args.seed), ..scenario };
-                print_line(&toml::to_string(&scenario)?.trim_end());
-                return Ok(ExitCode::SUCCESS);
-            }
-            run_scenario(scenario, args.seed, &args.output)
+        Command::Swarm { seed, data_types, show: false, output } => {
+            run_scenario(swarm_scenario(seed, data_types), seed, &output)
         }
     }
 }
@@ -166,7 +150,7 @@ mod tests {
     #[test]
     fn a_missing_scenario_is_bad_input() {
         let (scenario, output) = ("no-such-file.toml".into(), OutputArgs::default());
-        let missing = RunArgs { scenario, seed: None, output };
-        assert!(run(Command::Run(missing)).is_err_and(|why| why.to_string().contains("cannot read it")));
+        let missing = Command::Run { scenario, seed: None, output };
+        assert!(run(missing).is_err_and(|why| why.to_string().contains("cannot read it")));
     }
 }

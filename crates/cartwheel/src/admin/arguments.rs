@@ -1,7 +1,5 @@
 //! Parses the arguments of `riak admin security`: `grant P,P on any to WHO`, `key=value` and `user/NAME`.
 
-use std::collections::BTreeSet;
-
 use cartwheel_node::{Grant, Role, hash_password};
 
 pub fn list(text: &str) -> Vec<String> {
@@ -11,11 +9,9 @@ pub fn list(text: &str) -> Vec<String> {
 /// Parses a list of users and groups. It removes Riak's prefixes `user/` and `group/`, because a user and a group never
 /// have the same name here.
 pub fn roles(text: &str) -> Vec<String> {
-    let without_prefix = |name: String| {
-        let stripped = name.strip_prefix("user/").or_else(|| name.strip_prefix("group/"));
-        stripped.map(str::to_owned).unwrap_or(name)
-    };
-    list(text).into_iter().map(without_prefix).collect()
+    let without_prefix =
+        |name: &String| name.strip_prefix("user/").or(name.strip_prefix("group/")).unwrap_or(name).to_owned();
+    list(text).iter().map(without_prefix).collect()
 }
 
 /// Parses `PERMISSIONS on any|TYPE [BUCKET] to|from ROLES`. The keywords are not case-sensitive.
@@ -43,9 +39,7 @@ pub fn role(name: &str, options: &[String]) -> Result<Role, String> {
     for option in options {
         match option.split_once('=') {
             Some(("password", password)) => role.password_hash = Some(hash_password(password).to_string()),
-            Some(("groups", groups)) => {
-                role.groups = Some(roles(groups).into_iter().collect::<BTreeSet<_>>());
-            }
+            Some(("groups", groups)) => role.groups = Some(roles(groups).into_iter().collect()),
             _ => return Err(format!("{option}: allowed are password=PASSWORD and groups=GROUP[,GROUP]")),
         }
     }

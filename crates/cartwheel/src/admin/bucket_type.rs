@@ -6,8 +6,9 @@ use cartwheel_node::{TypeReport, TypeRequest};
 use serde_json::{Map, Value};
 
 use super::erlang::term;
+use super::print_refusal;
 use crate::cluster::client::Client;
-use crate::output::print_line;
+use crate::output::{print_line, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -40,28 +41,20 @@ pub enum Command {
 }
 
 pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
-    let (verb, name, props) = match command {
+    let ([verb, doing, done], name, props) = match command {
         Command::List => return list(client).await,
         Command::Status { name } => return status(&name, client).await,
-        Command::Create { name, props } => ("create", name, props),
-        Command::Activate { name } => ("activate", name, None),
-        Command::Update { name, props } => ("update", name, Some(props)),
+        Command::Create { name, props } => (["create", "creating", "created"], name, props),
+        Command::Activate { name } => (["activate", "activating", "has been activated"], name, None),
+        Command::Update { name, props } => (["update", "updating", "updated"], name, Some(props)),
     };
     let props = match parse_props(props.as_deref().unwrap_or(r#"{"props":{}}"#)) {
         Ok(props) => props,
         Err(error) => return print_refusal(&format!("Cannot {verb} bucket type {name}: {error}")),
     };
-    let (doing, done) = match verb {
-        "create" => ("creating", "created"),
-        "activate" => ("activating", "has been activated"),
-        _ => ("updating", "updated"),
-    };
     let request = TypeRequest { name: name.clone(), props };
     match client.try_post(&format!("/cartwheel/types/{verb}"), &request).await? {
-        Ok(()) => {
-            print_line(&format!("{name} {done}"));
-            Ok(ExitCode::SUCCESS)
-        }
+        Ok(()) => print_success(&format!("{name} {done}")),
         Err(why) => print_refusal(&format!("Error {doing} bucket type {name}:\n{why}")),
     }
 }
@@ -92,10 +85,4 @@ fn parse_props(text: &str) -> Result<Map<String, Value>, &'static str> {
         Some(Value::Object(props)) => Ok(props),
         _ => Err("no props field found in json"),
     }
-}
-
-/// Prints the reason to standard output, as Riak does.
-fn print_refusal(why: &str) -> Result<ExitCode, String> {
-    print_line(&why);
-    Ok(ExitCode::FAILURE)
 }

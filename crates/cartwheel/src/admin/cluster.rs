@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use super::erlang::term;
 use crate::cluster::client::Client;
 use crate::cluster::{print_staged, show, stage};
-use crate::output::print_line;
+use crate::output::{print_line, print_success};
 
 #[derive(clap::Subcommand)]
 pub enum Command {
@@ -55,19 +55,17 @@ pub enum Command {
 pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> {
     let change = ChangeReport::new;
     let change = match command {
-        Command::Status => return member_status(client).await,
+        Command::Status => return print_success(&show::status(&client.cluster().await?)),
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
             let plan = client.plan().await?.plan.ok_or("nothing is prepared")?;
             let request = CommitRequest { plan: Some(plan.plan) };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
-            print_line(&"Cluster changes committed");
-            return Ok(ExitCode::SUCCESS);
+            return print_success(&"Cluster changes committed");
         }
         Command::Clear => {
             let _: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
-            print_line(&"Cleared staged cluster changes");
-            return Ok(ExitCode::SUCCESS);
+            return print_success(&"Cleared staged cluster changes");
         }
         Command::Join { name } => change(name, ChangeKind::Join),
         Command::Leave { name: Some(name) } => change(name, ChangeKind::Leave),
@@ -81,16 +79,6 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
         }
     };
     stage(client, false, &change).await
-}
-
-pub async fn member_status(client: &Client) -> Result<ExitCode, String> {
-    print_line(&show::status(&client.cluster().await?));
-    Ok(ExitCode::SUCCESS)
-}
-
-pub async fn ring_status(client: &Client) -> Result<ExitCode, String> {
-    print_line(&show::ring(&client.cluster().await?));
-    Ok(ExitCode::SUCCESS)
 }
 
 pub async fn stats(client: &Client) -> Result<ExitCode, String> {

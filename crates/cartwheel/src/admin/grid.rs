@@ -6,34 +6,30 @@ use std::fmt;
 pub struct Grid {
     /// The name and the minimum width of each column.
     header: Vec<(&'static str, usize)>,
-    rows: Vec<Vec<Vec<String>>>,
+    /// The lines below the header, each with one text for each column.
+    lines: Vec<Vec<String>>,
 }
 
 impl Grid {
     pub fn new(header: &[(&'static str, usize)]) -> Self {
-        Self { header: header.to_vec(), rows: Vec::new() }
+        Self { header: header.to_vec(), lines: Vec::new() }
     }
 
     /// Adds a row. Each cell is a list of words, which is wrapped to the width of its column.
-    pub fn row(&mut self, cells: Vec<Vec<String>>) {
-        let widths = self.header.iter().map(|(_, width)| *width);
-        self.rows.push(cells.into_iter().zip(widths).map(|(words, width)| lines(&words, width)).collect());
+    pub fn row(&mut self, cells: &[Vec<String>]) {
+        let cells: Vec<_> =
+            cells.iter().zip(&self.header).map(|(words, (_, width))| wrap(words, *width)).collect();
+        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            self.lines.push(cells.iter().map(|cell| cell.get(at).cloned().unwrap_or_default()).collect());
+        }
     }
 
-    fn widths(&self) -> Vec<usize> {
-        let widest = |column: usize| {
-            let lines = self.rows.iter().flat_map(|row| &row[column]).map(|line| line.chars().count());
-            lines.max().unwrap_or(0)
-        };
-        self.header
-            .iter()
-            .enumerate()
-            .map(|(column, (_, width_min))| widest(column).max(*width_min))
-            .collect()
+    fn width(&self, column: usize) -> usize {
+        self.lines.iter().map(|line| line[column].chars().count()).fold(self.header[column].1, usize::max)
     }
 }
 
-fn lines(words: &[String], width: usize) -> Vec<String> {
+fn wrap(words: &[String], width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in words {
         let line = lines.last_mut().expect("never empty");
@@ -52,7 +48,7 @@ fn lines(words: &[String], width: usize) -> Vec<String> {
 
 impl fmt::Display for Grid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let widths = self.widths();
+        let widths: Vec<usize> = (0..self.header.len()).map(|column| self.width(column)).collect();
         let separator = widths.iter().map(|width| "-".repeat(*width)).collect::<Vec<_>>().join("+");
         let line = |cells: Vec<&str>| {
             let cells = cells.iter().zip(&widths).map(|(cell, width)| format!("{cell:^width$}"));
@@ -61,13 +57,8 @@ impl fmt::Display for Grid {
         writeln!(f, "+{separator}+")?;
         writeln!(f, "{}", line(self.header.iter().map(|(name, _)| *name).collect()))?;
         writeln!(f, "+{separator}+")?;
-        for row in &self.rows {
-            let height = row.iter().map(Vec::len).max().unwrap_or(0);
-            for at in 0..height {
-                let cell = |cell: &'_ Vec<String>| cell.get(at).cloned().unwrap_or_default();
-                let cells: Vec<String> = row.iter().map(cell).collect();
-                writeln!(f, "{}", line(cells.iter().map(String::as_str).collect()))?;
-            }
+        for cells in &self.lines {
+            writeln!(f, "{}", line(cells.iter().map(String::as_str).collect()))?;
         }
         write!(f, "+{separator}+")
     }
@@ -81,7 +72,7 @@ mod tests {
     fn tables_have_borders_and_long_lists_are_wrapped() {
         let mut grid = Grid::new(&[("type", 6), ("grants", 26)]);
         let words = ["riak_kv.delete", "riak_kv.get", "riak_kv.put"].map(str::to_owned).to_vec();
-        grid.row(vec![vec!["ANY".to_owned()], words]);
+        grid.row(&[vec!["ANY".to_owned()], words]);
         let drawn = [
             "+------+--------------------------+",
             "| type |          grants          |",

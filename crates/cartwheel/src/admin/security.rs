@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use cartwheel_node::{GrantReport, RoleReport, SecurityReport, SecurityRequest, SourceReport};
 
-use super::arguments;
 use super::grid::Grid;
+use super::{arguments, print_refusal};
 use crate::cluster::client::Client;
 use crate::output::{print_line, print_progress, report_bad_input};
 
@@ -110,10 +110,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
 async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, String> {
     match client.try_post("/cartwheel/security", request).await? {
         Ok(()) => Ok(ExitCode::SUCCESS),
-        Err(why) => {
-            print_line(&why);
-            Ok(ExitCode::FAILURE)
-        }
+        Err(why) => print_refusal(&why),
     }
 }
 
@@ -128,9 +125,7 @@ async fn enable(client: &Client) -> Result<ExitCode, String> {
         members.filter(|member| member.https.is_none()).map(|member| member.name.as_str()).collect();
     let status = send(&SecurityRequest::Enable, client).await?;
     if status == ExitCode::SUCCESS {
-        for line in warnings(&report, &without_https) {
-            print_progress(&line);
-        }
+        warnings(&report, &without_https).iter().for_each(print_progress);
     }
     Ok(status)
 }
@@ -181,30 +176,25 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
         }
         Command::PrintUsers => print_line(&user_table(users)),
         Command::PrintUser(GranteeArgs { name, .. }) => match &with_name(users, &name)[..] {
-            [] => return Ok(unknown("User", &name)),
+            [] => return print_refusal(&format!("User not recognized: {name}")),
             users => print_line(&user_table(users)),
         },
         Command::PrintGroups => print_line(&group_table(groups)),
         Command::PrintGroup(GranteeArgs { name, .. }) => match &with_name(groups, &name)[..] {
-            [] => return Ok(unknown("Group", &name)),
+            [] => return print_refusal(&format!("Group not recognized: {name}")),
             groups => print_line(&group_table(groups)),
         },
         Command::PrintSources => print_line(&source_table(report)),
         Command::PrintGrants(GranteeArgs { name, .. }) => {
             let name = arguments::roles(&name).pop().unwrap_or_default();
             if name != "all" && !users.iter().chain(groups).any(|role| role.name == name) {
-                return Ok(unknown("Name", &name));
+                return print_refusal(&format!("Name not recognized: {name}"));
             }
             print_line(&grants(report, &name));
         }
         _ => {}
     }
     Ok(ExitCode::SUCCESS)
-}
-
-fn unknown(what: &str, name: &str) -> ExitCode {
-    print_line(&format!("{what} not recognized: {name}"));
-    ExitCode::FAILURE
 }
 
 fn cell(text: impl Into<String>) -> Vec<String> {
@@ -216,7 +206,7 @@ fn user_table(users: &[RoleReport]) -> Grid {
     for user in users {
         // Neither the password nor its hash is ever shown.
         let password = if user.has_password { "********" } else { "" };
-        grid.row(vec![cell(&user.name), user.groups.iter().cloned().collect(), cell(password), cell("[]")]);
+        grid.row(&[cell(&user.name), user.groups.iter().cloned().collect(), cell(password), cell("[]")]);
     }
     grid
 }
@@ -224,7 +214,7 @@ fn user_table(users: &[RoleReport]) -> Grid {
 fn group_table(groups: &[RoleReport]) -> Grid {
     let mut grid = Grid::new(&[("group", 20), ("groups", 20), ("options", 20)]);
     for group in groups {
-        grid.row(vec![cell(&group.name), group.groups.iter().cloned().collect(), cell("[]")]);
+        grid.row(&[cell(&group.name), group.groups.iter().cloned().collect(), cell("[]")]);
     }
     grid
 }
@@ -236,7 +226,7 @@ fn source_table(report: &SecurityReport) -> Grid {
     }
     let mut grid = Grid::new(&[("users", 20), ("cidr", 18), ("source", 11), ("options", 10)]);
     for ((cidr, method), users) in by_network_and_method {
-        grid.row(vec![users, cell(cidr), cell(method), cell("[]")]);
+        grid.row(&[users, cell(cidr), cell(method), cell("[]")]);
     }
     grid
 }
@@ -245,21 +235,18 @@ fn source_table(report: &SecurityReport) -> Grid {
 fn grants(report: &SecurityReport, name: &str) -> String {
     let kind = if report.groups.iter().any(|group| group.name == name) { "group" } else { "user" };
     let inherited = inherited_groups(report, name);
-    let bucket_cells = |grant: &GrantReport| {
-        let bucket_type = grant.bucket_type.clone().unwrap_or_else(|| "ANY".to_owned());
-        (bucket_type, grant.bucket.clone().unwrap_or_else(|| "*".to_owned()))
-    };
     let words = |grant: &GrantReport| grant.permissions.iter().cloned().collect::<Vec<_>>();
     let mut inherited_table = Grid::new(&[("group", 20), ("type", 10), ("bucket", 10), ("grants", 40)]);
     let mut own_table = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
-    let mut all: BTreeMap<(String, String), BTreeSet<String>> = BTreeMap::new();
+    let mut all: BTreeMap<(&str, &str), BTreeSet<String>> = BTreeMap::new();
     let mut notes = String::new();
     for grant in &report.grants {
-        let (bucket_type, bucket) = bucket_cells(grant);
+        let bucket_type = grant.bucket_type.as_deref().unwrap_or("ANY");
+        let bucket = grant.bucket.as_deref().unwrap_or("*");
         if grant.role == name {
-            own_table.row(vec![cell(&bucket_type), cell(&bucket), words(grant)]);
+            own_table.row(&[cell(bucket_type), cell(bucket), words(grant)]);
         } else if grant.role == "all" || inherited.contains(grant.role.as_str()) {
-            inherited_table.row(vec![cell(&grant.role), cell(&bucket_type), cell(&bucket), words(grant)]);
+            inherited_table.row(&[cell(&grant.role), cell(bucket_type), cell(bucket), words(grant)]);
         } else {
             continue;
         }
@@ -270,7 +257,7 @@ fn grants(report: &SecurityReport, name: &str) -> String {
     }
     let mut cumulative = Grid::new(&[("type", 10), ("bucket", 10), ("grants", 40)]);
     for ((bucket_type, bucket), permissions) in all {
-        cumulative.row(vec![cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
+        cumulative.row(&[cell(bucket_type), cell(bucket), permissions.into_iter().collect()]);
     }
     format!(
         "Inherited permissions ({kind}/{name})\n\n{inherited_table}\n\nDedicated permissions ({kind}/{name})\n\n{own_table}\n\n\

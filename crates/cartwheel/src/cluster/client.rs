@@ -20,7 +20,7 @@ use crate::output::report_failure;
 
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
-/// The maximum time for a response. It is longer than the time for which the node itself waits for its disk.
+/// The default time limit for a response. It is longer than the time for which the node itself waits for its disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The maximum size of a response. A ring with 65,536 partitions fits.
@@ -33,6 +33,7 @@ pub struct Client {
     pub tls: Option<CallerTls>,
     /// The value of the `Authorization` header.
     pub credentials: Option<String>,
+    pub response_timeout: Duration,
     /// The next step for the operator if the node does not answer.
     advice: &'static str,
 }
@@ -67,7 +68,14 @@ impl FromStr for Client {
             format!("{text:?} names no node; allowed are http://HOST:PORT and https://HOST:PORT")
         })?;
         let advice = "name a node that runs with --node URL or CARTWHEEL_NODE";
-        Ok(Self { authority, uses_tls, tls: None, credentials: None, advice })
+        Ok(Self {
+            authority,
+            uses_tls,
+            tls: None,
+            credentials: None,
+            response_timeout: RESPONSE_TIMEOUT,
+            advice,
+        })
     }
 }
 
@@ -87,26 +95,16 @@ impl Client {
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
-        self.decode(&self.send(RESPONSE_TIMEOUT, Method::GET, path, Bytes::new()).await?)
+        self.decode(&self.send(Method::GET, path, Bytes::new()).await?)
     }
 
     pub async fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T, String> {
-        self.post_within(RESPONSE_TIMEOUT, path, body).await
-    }
-
-    /// Sends a request that can take longer than others.
-    pub async fn post_within<T: DeserializeOwned>(
-        &self,
-        time_max: Duration,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, String> {
-        self.decode(&self.send(time_max, Method::POST, path, to_json(body)).await?)
+        self.decode(&self.send(Method::POST, path, to_json(body)).await?)
     }
 
     /// Sends a request that the node can refuse. A refusal is not a failure: the inner result contains its message.
     pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
-        let response = self.send(RESPONSE_TIMEOUT, Method::POST, path, to_json(body)).await?;
+        let response = self.send(Method::POST, path, to_json(body)).await?;
         match serde_json::from_slice::<AdminError>(response.body()) {
             _ if response.status().is_success() => Ok(Ok(())),
             Ok(refused) if response.status().is_client_error() => Ok(Err(refused.message)),
@@ -116,7 +114,7 @@ impl Client {
 
     /// Returns the node's response if it takes client requests. Otherwise, the failure contains its reason.
     pub async fn ready(&self) -> Result<String, String> {
-        let response = self.send(RESPONSE_TIMEOUT, Method::GET, "/ready", Bytes::new()).await?;
+        let response = self.send(Method::GET, "/ready", Bytes::new()).await?;
         let text = String::from_utf8_lossy(response.body()).trim_end().to_owned();
         if response.status().is_success() { Ok(text) } else { Err(format!("{self}: {text}")) }
     }
@@ -129,13 +127,8 @@ impl Client {
         serde_json::from_slice(response.body()).map_err(unexpected)
     }
 
-    async fn send(
-        &self,
-        time_max: Duration,
-        method: Method,
-        path: &str,
-        body: Bytes,
-    ) -> Result<Response<Bytes>, String> {
+    async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+        let time_max = self.response_timeout;
         let result = timeout(time_max, self.exchange(method, path, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no answer within {} s", time_max.as_secs())));
         result.map_err(|why| format!("{self}: {why}; {}", self.advice))
@@ -153,10 +146,8 @@ impl Client {
             }
             (_, 403) => String::from_utf8_lossy(response.body()).into_owned(),
             (_, 426) => "security is on; name its https address with --node, and --ca".to_owned(),
-            (_, status) => match one_line(response.body()) {
-                Some(why) if status == 503 => why.to_owned(),
-                _ => format!("answered {}; is it a node of Cartwheel?", response.status()),
-            },
+            (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
+            _ => format!("answered {}; is it a node of Cartwheel?", response.status()),
         };
         format!("{self}: {why}")
     }

@@ -53,15 +53,10 @@ pub fn headline(cluster: &ClusterReport) -> String {
     let ClusterReport { cluster: name, node, ring, .. } = cluster;
     let RingReport { epoch, fingerprint, phase, n, owners, .. } = ring;
     let short = fingerprint.get(..8).unwrap_or(fingerprint);
-    format!(
-        "cluster {name}, as {node} sees it: epoch {epoch} ({short}), {phase}{}; {} partitions, n = {n}",
-        progress(cluster.transfers),
-        owners.len()
-    )
-}
-
-fn progress(TransferReport { all, done }: TransferReport) -> String {
-    if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") }
+    let TransferReport { all, done } = cluster.transfers;
+    let progress = if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") };
+    let shape = format!("{} partitions, n = {n}", owners.len());
+    format!("cluster {name}, as {node} sees it: epoch {epoch} ({short}), {phase}{progress}; {shape}")
 }
 
 fn staged_changes(changes: &[ChangeReport]) -> String {
@@ -117,19 +112,14 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
 }
 
 pub fn admin_response(response: &AdminAnswer, alive_but_removed: &[String]) -> String {
+    let staged = staged_changes(&response.staged);
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
             format!("{}\ncommit it: cartwheel cluster commit", plan(planned, alive_but_removed))
         }
-        (None, Some(problem)) => {
-            format!(
-                "{}\nit cannot be committed like that: {}",
-                staged_changes(&response.staged),
-                problem.message
-            )
-        }
+        (None, Some(problem)) => format!("{staged}\nit cannot be committed like that: {}", problem.message),
         (None, None) if response.staged.is_empty() => "nothing is prepared".to_owned(),
-        (None, None) => staged_changes(&response.staged),
+        (None, None) => staged,
     }
 }
 

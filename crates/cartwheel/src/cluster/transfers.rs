@@ -84,18 +84,15 @@ impl Transfers {
 }
 
 pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
-    let first = survey(client).await?;
-    if !watch {
-        let transfers = Transfers::from_survey(&first);
-        return print_result(json, &transfers, |transfers| {
-            show::with_unreachable_nodes(
-                format!("{}\n{}", show::headline(&first.cluster), table(transfers)),
-                &first.nodes,
-            )
-        });
+    if watch {
+        let last = wait_until_finished(client).await?;
+        return print_result(json, &last, |_| format!("nothing moves any more; epoch {}", last.epoch));
     }
-    let last = wait_until_finished(client, Transfers::from_survey(&first)).await?;
-    print_result(json, &last, |_| format!("nothing moves any more; epoch {}", last.epoch))
+    let survey = survey(client).await?;
+    print_result(json, &Transfers::from_survey(&survey), |transfers| {
+        let shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
+        show::with_unreachable_nodes(shown, &survey.nodes)
+    })
 }
 
 fn table(transfers: &Transfers) -> Table {
@@ -117,14 +114,17 @@ fn table(transfers: &Transfers) -> Table {
     table
 }
 
-async fn wait_until_finished(client: &Client, first: Transfers) -> Result<Transfers, String> {
+async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
     let bars = ProgressBars::new();
-    let mut now = first;
     let mut last_printed = None;
     loop {
+        let now = Transfers::from_survey(&survey(client).await?);
         bars.show(&now);
         if bars.all.is_hidden() && last_printed.as_ref() != Some(&now) {
-            print_progress(&progress_line(&now));
+            let (Transfers { phase, epoch, all, done, .. }, open) = (&now, now.handoff_open());
+            print_progress(&format!(
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to look through"
+            ));
             last_printed = Some(now.clone());
         }
         if now.is_finished() {
@@ -133,16 +133,7 @@ async fn wait_until_finished(client: &Client, first: Transfers) -> Result<Transf
             return Ok(now);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-        now = Transfers::from_survey(&survey(client).await?);
     }
-}
-
-fn progress_line(now: &Transfers) -> String {
-    let Transfers { phase, epoch, all, done, .. } = now;
-    format!(
-        "epoch {epoch}, {phase}: {done}/{all} transfers, {} partitions to look through",
-        now.handoff_open()
-    )
 }
 
 struct ProgressBars {
