@@ -4,12 +4,13 @@ mod child;
 mod layout;
 mod tls;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use rustix::process::Signal;
-use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use self::child::{Child, Exit};
 use self::layout::Node;
@@ -81,10 +82,9 @@ fn add(data: &Path) -> CommandResult {
 async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]) -> CommandResult {
     let stop = stop().map_err(|error| format!("cannot listen to signals: {error}"))?;
     let mut stop = std::pin::pin!(stop);
-    let (exited, mut exits) = mpsc::unbounded_channel();
-    let mut cluster = Cluster { nodes, children: Vec::new(), exited };
+    let mut cluster = Cluster { nodes, children: BTreeMap::new(), exits: JoinSet::new() };
     let started = tokio::select! {
-        started = cluster.start(&mut exits) => started,
+        started = cluster.start() => started,
         () = stop.as_mut() => Err("stopped before all nodes were ready".to_owned()),
     };
     let status = match started {
@@ -101,12 +101,12 @@ async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]
                 data.display()
             ));
             tokio::select! {
-                () = cluster.watch_exits(&mut exits, restart) => ExitCode::FAILURE,
+                () = cluster.watch_exits(restart) => ExitCode::FAILURE,
                 () = stop => ExitCode::SUCCESS,
             }
         }
     };
-    cluster.stop(&mut exits).await;
+    cluster.stop().await;
     Ok(status)
 }
 
@@ -122,43 +122,47 @@ fn stop() -> std::io::Result<impl Future<Output = ()>> {
 
 struct Cluster<'a> {
     nodes: &'a [Node],
-    /// The process of each node, in the order of the nodes. `None`: the node has died.
-    children: Vec<Option<Child>>,
-    exited: mpsc::UnboundedSender<Exit>,
+    /// The processes that run, by the index of their node.
+    children: BTreeMap<usize, Child>,
+    exits: JoinSet<Exit>,
 }
 
 impl Cluster<'_> {
-    async fn start(&mut self, exits: &mut mpsc::UnboundedReceiver<Exit>) -> Result<(), String> {
+    async fn start(&mut self) -> Result<(), String> {
         for index in 0..self.nodes.len() {
-            let child = self.spawn(index)?;
-            self.children.push(Some(child));
+            self.spawn(index)?;
         }
         for (index, node) in self.nodes.iter().enumerate() {
             tokio::select! {
                 ready = child::wait_until_ready(node.http, READY_MAX) => ready.map_err(|why| format!("{} {why}", node.name))?,
-                Some(exit) = exits.recv() => {
-                    self.children[exit.index] = None;
+                Some(exit) = self.next_exit() => {
                     let node = &self.nodes[exit.index];
                     return Err(format!("{} {}: {}", node.name, exit.how, node.last_log_line()));
                 }
             }
-            if let Some(Some(child)) = self.children.get(index) {
-                print_line(&format!("{}  http://{}  pid {}", node.name, node.http, child.pid));
-            }
+            print_line(&format!("{}  http://{}  pid {}", node.name, node.http, self.children[&index].pid));
         }
         Ok(())
     }
 
-    fn spawn(&self, index: usize) -> Result<Child, String> {
+    /// Starts a node, and returns the id of its process.
+    fn spawn(&mut self, index: usize) -> Result<u32, String> {
         let node = &self.nodes[index];
-        Child::spawn(index, node, self.exited.clone()).map_err(|error| format!("{}: {error}", node.name))
+        let child =
+            Child::spawn(index, node, &mut self.exits).map_err(|error| format!("{}: {error}", node.name))?;
+        Ok(self.children.entry(index).or_insert(child).pid)
+    }
+
+    /// Waits until a node ends. It returns `None` if no node runs.
+    async fn next_exit(&mut self) -> Option<Exit> {
+        let exit = self.exits.join_next().await?.ok()?;
+        self.children.remove(&exit.index);
+        Some(exit)
     }
 
     /// Reports nodes that die, and restarts them if `restart` is true. It returns when no node is left.
-    async fn watch_exits(&mut self, exits: &mut mpsc::UnboundedReceiver<Exit>, restart: bool) {
-        while self.children.iter().any(Option::is_some) {
-            let Some(Exit { index, pid, how }) = exits.recv().await else { return };
-            self.children[index] = None;
+    async fn watch_exits(&mut self, restart: bool) {
+        while let Some(Exit { index, pid, how }) = self.next_exit().await {
             let node = &self.nodes[index];
             print_line(&format!("{} (pid {pid}) {how}; its log is {}", node.name, node.log.display()));
             if !restart {
@@ -167,10 +171,7 @@ impl Cluster<'_> {
             }
             tokio::time::sleep(RESTART_PAUSE).await;
             match self.spawn(index) {
-                Ok(child) => {
-                    print_line(&format!("{} is started again, pid {}", node.name, child.pid));
-                    self.children[index] = Some(child);
-                }
+                Ok(pid) => print_line(&format!("{} is started again, pid {pid}", node.name)),
                 Err(error) => print_line(&format!("{error}; start it with: {}", node.command())),
             }
         }
@@ -180,17 +181,12 @@ impl Cluster<'_> {
     }
 
     /// Asks all nodes to stop, and waits until they have stopped. It kills those that take too long.
-    async fn stop(&mut self, exits: &mut mpsc::UnboundedReceiver<Exit>) {
-        self.children.iter().flatten().for_each(|child| child.signal(Signal::TERM));
-        let all_stopped = async {
-            while self.children.iter().any(Option::is_some) {
-                let Some(exit) = exits.recv().await else { return };
-                self.children[exit.index] = None;
-            }
-        };
+    async fn stop(&mut self) {
+        self.children.values().for_each(|child| child.signal(Signal::TERM));
+        let all_stopped = async { while self.next_exit().await.is_some() {} };
         if tokio::time::timeout(STOP_MAX, all_stopped).await.is_err() {
             print_line(&"killing the nodes that did not stop in time");
-            self.children.iter().flatten().for_each(|child| child.signal(Signal::KILL));
+            self.children.values().for_each(|child| child.signal(Signal::KILL));
         }
     }
 }

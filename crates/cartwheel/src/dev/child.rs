@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use cartwheel_core::membership::NotReadyReason;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{ChildStdin, Command};
-use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 
 use super::layout::Node;
 
@@ -30,12 +30,11 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts a node. Its output is appended to its log file. When the process ends, `exited` receives an [`Exit`].
-    pub fn spawn(index: usize, node: &Node, exited: mpsc::UnboundedSender<Exit>) -> io::Result<Self> {
+    /// Starts a node. Its output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
+    pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
         let log = File::options().append(true).create(true).open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)
-            .arg("serve")
-            .arg("--config")
+            .args(["serve", "--config"])
             .arg(&node.config)
             .arg("--stop-with-input")
             .stdin(Stdio::piped())
@@ -45,13 +44,12 @@ impl Child {
         let ended = || io::Error::other("ended at once");
         let pid = child.id().ok_or_else(ended)?;
         let input = child.stdin.take().ok_or_else(ended)?;
-        tokio::spawn(async move {
+        exits.spawn(async move {
             let how = match child.wait().await {
                 Ok(status) => format!("ended with {status}"),
                 Err(error) => format!("cannot be waited for: {error}"),
             };
-            // The receiver may be gone already, if the cluster is stopping.
-            drop(exited.send(Exit { index, pid, how }));
+            Exit { index, pid, how }
         });
         Ok(Self { pid, _input: input })
     }

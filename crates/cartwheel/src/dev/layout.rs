@@ -37,11 +37,8 @@ pub fn prepare(
 ) -> Result<Vec<Node>, String> {
     let (existing, with_tls) = (count_nodes(dir), with_tls || tls::has_tls(dir));
     if let Some(nodes) = nodes.filter(|nodes| existing != 0 && existing != *nodes) {
-        return Err(format!(
-            "--data {}: holds {existing} nodes, not {nodes}; leave out --nodes, add nodes with `cartwheel dev add`, \
-             or use another directory",
-            dir.display()
-        ));
+        let advice = "leave out --nodes, add nodes with `cartwheel dev add`, or use another directory";
+        return Err(refusal(dir, &format!("holds {existing} nodes, not {nodes}; {advice}")));
     }
     let count = if existing == 0 { nodes.unwrap_or(NODES_DEFAULT) } else { existing };
     let http_port = match http_port {
@@ -53,11 +50,8 @@ pub fn prepare(
         (0..count).map(|index| Node::new(dir, index, http_port)).collect::<Result<Vec<_>, _>>()?;
     // Nothing is written while a node runs, because its addresses would no longer match its configuration.
     if let Some(node) = nodes.iter().find(|node| node.is_running()) {
-        return Err(format!(
-            "--data {}: {} is running; end the nodes there first, or use another directory",
-            dir.display(),
-            node.name
-        ));
+        let why = format!("{} is running; end the nodes there first, or use another directory", node.name);
+        return Err(refusal(dir, &why));
     }
     // Otherwise the nodes of another cluster would answer for those that cannot start.
     if let Some(address) = nodes.iter().flat_map(|node| [node.http, node.pb, node.peer]).find(is_in_use) {
@@ -74,6 +68,10 @@ pub fn prepare(
         node.write_config(config)?;
     }
     Ok(nodes)
+}
+
+fn refusal(dir: &Path, why: &str) -> String {
+    format!("--data {}: {why}", dir.display())
 }
 
 fn is_in_use(address: &SocketAddr) -> bool {
@@ -158,11 +156,7 @@ impl Node {
 }
 
 fn count_nodes(dir: &Path) -> u16 {
-    (1..=NODES_MAX)
-        .take_while(|number| config_path(dir, *number).exists())
-        .count()
-        .try_into()
-        .unwrap_or(NODES_MAX)
+    (0..NODES_MAX).find(|index| !config_path(dir, index + 1).exists()).unwrap_or(NODES_MAX)
 }
 
 /// Writes the configuration for a new node, which the cluster must then add as a member. The function returns it with
@@ -171,17 +165,11 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
     let existing = count_nodes(dir);
     let first = config_path(dir, 1);
     if existing == 0 {
-        return Err(format!(
-            "--data {}: there is no cluster; name the directory of your `cartwheel dev`",
-            dir.display()
-        ));
+        return Err(refusal(dir, "there is no cluster; name the directory of your `cartwheel dev`"));
     }
     if existing == NODES_MAX {
-        let dir = dir.display();
-        return Err(format!(
-            "--data {dir}: holds {existing} nodes; allowed are 1..={} to add one",
-            NODES_MAX - 1
-        ));
+        let why = format!("holds {existing} nodes; allowed are 1..={} to add one", NODES_MAX - 1);
+        return Err(refusal(dir, &why));
     }
     let file = load(&first)?;
     let http = file.http;
