@@ -8,7 +8,7 @@ mod time_arg;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cartwheel_core::id::NodeId;
@@ -17,7 +17,7 @@ use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{Input, Key, Node};
 use cartwheel_flight::{BootRecording, Item, Outcome, RecordingSet, Segment, find, re_execute};
 use cartwheel_sim::report::page::write_with_head;
-use cartwheel_sim::trace::{MergedTrace, TraceFilter, TraceMerger};
+use cartwheel_sim::trace::{TraceFilter, TraceMerger};
 
 use self::key_state::RecordedKey;
 use self::situation::Situation;
@@ -62,6 +62,46 @@ impl PlacedBoot {
     fn to_boot_clock(&self, at_ns: u64) -> Option<Instant> {
         let passed = at_ns.checked_sub(self.begins_ns)?;
         Some(Instant(self.boot.since.monotonic.0.saturating_add(passed)))
+    }
+
+    fn replay(
+        &self,
+        until: Option<Instant>,
+        recorded_keys: &mut [RecordedKey],
+        names: &mut BTreeMap<NodeId, String>,
+        mut merger: Option<&mut TraceMerger>,
+    ) -> (ReplayedBoot, Option<Node>) {
+        let (boot, origin, begins_ns) = (&self.boot, &self.boot.origin, self.begins_ns);
+        let node = origin.node;
+        recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
+        if let Some(merger) = merger.as_deref_mut() {
+            merger.add_start(begins_ns, node, format!("starts, boot {} of its disk", origin.boot));
+        }
+        let (mut ends_ns, mut sampled_ns) = (begins_ns, None);
+        let (outcome, core) = re_execute(boot, until, &mut |step| {
+            let at_ns = self.at_ns(step.now);
+            ends_ns = at_ns;
+            for key in &mut *recorded_keys {
+                step.input.into_iter().for_each(|input| key.on_input(input));
+                step.outputs.iter().for_each(|output| key.on_output(output));
+            }
+            step.input.into_iter().for_each(|input| add_names(names, input));
+            if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
+                step.input.into_iter().for_each(|input| merger.add_input(at_ns, node, input));
+                step.outputs.iter().for_each(|output| merger.add_output(at_ns, node, output));
+                if sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS) {
+                    sampled_ns = Some(at_ns);
+                    let hints = step.node.map(|node| node.status().hints()).unwrap_or_default();
+                    let keys: u64 = hints.iter().map(|(_, total)| total.keys).sum();
+                    merger.add_hints(at_ns, node, u32::try_from(keys).unwrap_or(u32::MAX));
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        if let Some(merger) = merger {
+            merger.add_end(ends_ns, node, "its recording ends".into());
+        }
+        (ReplayedBoot { boot: boot.clone(), begins_ns, ends_ns, outcome }, core)
     }
 }
 
@@ -111,11 +151,9 @@ impl ReplayedBoot {
 impl Recordings {
     fn new(found: RecordingSet) -> Self {
         let mut names = BTreeMap::new();
-        for boot in &found.boots {
-            if let Some(birth) = &boot.birth {
-                let known = birth.boot.cluster.iter().flat_map(|cluster| cluster.members.iter());
-                names.extend(known.map(|(node, member)| (*node, member.contact.value.name.clone())));
-            }
+        for birth in found.boots.iter().filter_map(|boot| boot.birth.as_ref()) {
+            let known = birth.boot.cluster.iter().flat_map(|cluster| cluster.members.iter());
+            names.extend(known.map(|(node, member)| (*node, member.contact.value.name.clone())));
         }
         names.extend(found.boots.iter().map(|boot| (boot.origin.node, boot.origin.name.clone())));
         names.retain(|_, name| !name.is_empty());
@@ -126,6 +164,16 @@ impl Recordings {
             boot.ends_ns -= base_us * 1_000;
         }
         Self { boots, base_us, names }
+    }
+
+    fn merger(&self, from_ns: u64, until_ns: u64, keys: Vec<Key>) -> TraceMerger {
+        let mut nodes: Vec<(NodeId, String)> = self.recorded_nodes().into_iter().collect();
+        nodes.sort_by(|(_, one), (_, other)| one.cmp(other));
+        TraceMerger::new(&nodes, TraceFilter { from_ns, until_ns, keys, steps_max: STEPS_MAX })
+    }
+
+    fn recorded_nodes(&self) -> BTreeMap<NodeId, String> {
+        self.boots.iter().map(|boot| (boot.boot.origin.node, boot.boot.origin.name.clone())).collect()
     }
 
     fn with_node_names(&self, text: &str) -> String {
@@ -155,18 +203,19 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
     let until = query.until.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
     let since = query.since.map(|when| when.to_offset_ns(recordings.base_us)).transpose()?;
     // A later time would show nodes as down that were still running when their recordings ended.
-    let ends_ns = recordings.ends_ns();
+    let ends_ns = recordings.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0);
     if until.is_some_and(|until| until > ends_ns) {
         let end = summary::seconds(ends_ns);
         return Err(format!("--until: the recordings end at {end}; allowed is up to that"));
     }
     let writes_files = query.report.is_some() || trace.is_some();
-    let mut merger = writes_files.then(|| recordings.merger(since, until, keys.clone()));
+    let from_ns = since.unwrap_or(until.unwrap_or(ends_ns).saturating_sub(SHOWN_NS_DEFAULT));
+    let mut merger =
+        writes_files.then(|| recordings.merger(from_ns, until.unwrap_or(u64::MAX), keys.clone()));
     // Each node has one `RecordedKey` for each of `keys`.
     let mut recorded_keys: BTreeMap<NodeId, Vec<RecordedKey>> = BTreeMap::new();
     // This map contains the state of each node after its last boot, if this boot could be executed again.
     let mut cores: BTreeMap<NodeId, Node> = BTreeMap::new();
-    let mut names = recordings.names.clone();
     let mut all = Vec::new();
     for boot in &recordings.boots {
         let stop = until.map(|until| boot.to_boot_clock(until));
@@ -177,12 +226,11 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
         let recorded_keys =
             recorded_keys.entry(node).or_insert_with(|| keys.iter().cloned().map(RecordedKey::new).collect());
         let (replayed, core) =
-            Recordings::replay_boot(boot, stop.flatten(), recorded_keys, &mut names, merger.as_mut());
+            boot.replay(stop.flatten(), recorded_keys, &mut recordings.names, merger.as_mut());
         cores.remove(&node);
         cores.extend(core.map(|core| (node, core)));
         all.push(replayed);
     }
-    recordings.names = names;
     all.sort_by_cached_key(|replayed| (replayed.boot.origin.name.clone(), replayed.begins_ns));
     let at_ns = until.unwrap_or_else(|| all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0));
     let key = key_state::choose(&keys, &recorded_keys);
@@ -199,84 +247,14 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
         merger.add_names(&recordings.names);
         let merged = merger.finish();
         if let Some(path) = &query.report {
-            recordings.write_report(path, &all, &merged, (since, until))?;
+            let head = page::head(&recordings, &all, &merged, (since, until));
+            write_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
+            let steps = merged.recording.steps();
+            print_progress(&format!("report        {steps} events in {}", path.display()));
         }
         trace.map_or(Ok(()), |trace| trace.write(&merged.recording))?;
     }
     Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
-}
-
-impl Recordings {
-    fn merger(&self, since: Option<u64>, until: Option<u64>, keys: Vec<Key>) -> TraceMerger {
-        let until_ns = until.unwrap_or(u64::MAX);
-        let from_ns =
-            since.unwrap_or_else(|| until.unwrap_or_else(|| self.ends_ns()).saturating_sub(SHOWN_NS_DEFAULT));
-        let mut nodes: Vec<(NodeId, String)> = self.recorded_nodes().into_iter().collect();
-        nodes.sort_by(|(_, one), (_, other)| one.cmp(other));
-        TraceMerger::new(&nodes, TraceFilter { from_ns, until_ns, keys, steps_max: STEPS_MAX })
-    }
-
-    fn recorded_nodes(&self) -> BTreeMap<NodeId, String> {
-        self.boots.iter().map(|boot| (boot.boot.origin.node, boot.boot.origin.name.clone())).collect()
-    }
-
-    fn ends_ns(&self) -> u64 {
-        self.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0)
-    }
-
-    fn replay_boot(
-        placed: &PlacedBoot,
-        until: Option<Instant>,
-        recorded_keys: &mut [RecordedKey],
-        names: &mut BTreeMap<NodeId, String>,
-        mut merger: Option<&mut TraceMerger>,
-    ) -> (ReplayedBoot, Option<Node>) {
-        let PlacedBoot { boot, begins_ns, .. } = placed;
-        let (origin, begins_ns) = (&boot.origin, *begins_ns);
-        let node = origin.node;
-        recorded_keys.iter_mut().for_each(|key| key.on_start(origin.store));
-        if let Some(merger) = merger.as_deref_mut() {
-            merger.add_start(begins_ns, node, format!("starts, boot {} of its disk", origin.boot));
-        }
-        let (mut ends_ns, mut sampled_ns) = (begins_ns, None);
-        let (outcome, core) = re_execute(boot, until, &mut |step| {
-            let at_ns = placed.at_ns(step.now);
-            ends_ns = at_ns;
-            for key in &mut *recorded_keys {
-                step.input.into_iter().for_each(|input| key.on_input(input));
-                step.outputs.iter().for_each(|output| key.on_output(output));
-            }
-            step.input.into_iter().for_each(|input| add_names(names, input));
-            if let Some(merger) = merger.as_deref_mut().filter(|merger| merger.may_show(at_ns, MARGIN_NS)) {
-                step.input.into_iter().for_each(|input| merger.add_input(at_ns, node, input));
-                step.outputs.iter().for_each(|output| merger.add_output(at_ns, node, output));
-                if sampled_ns.is_none_or(|sampled| at_ns >= sampled + SAMPLE_INTERVAL_NS) {
-                    sampled_ns = Some(at_ns);
-                    let hints = step.node.map(|node| node.status().hints()).unwrap_or_default();
-                    let keys: u64 = hints.iter().map(|(_, total)| total.keys).sum();
-                    merger.add_hints(at_ns, node, u32::try_from(keys).unwrap_or(u32::MAX));
-                }
-            }
-            ControlFlow::Continue(())
-        });
-        if let Some(merger) = merger {
-            merger.add_end(ends_ns, node, "its recording ends".into());
-        }
-        (ReplayedBoot { boot: boot.clone(), begins_ns, ends_ns, outcome }, core)
-    }
-
-    fn write_report(
-        &self,
-        path: &Path,
-        all: &[ReplayedBoot],
-        merged: &MergedTrace,
-        period: (Option<u64>, Option<u64>),
-    ) -> Result<(), String> {
-        let head = page::head(self, all, merged, period);
-        write_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
-        print_progress(&format!("report        {} events in {}", merged.recording.steps(), path.display()));
-        Ok(())
-    }
 }
 
 /// Returns the keys that the argument can mean. `carts/cart-1` is a bucket and a key, and can have a bucket type in front.

@@ -69,10 +69,6 @@ impl RecordedKey {
         self.unsynced.is_none() && !self.is_doubtful
     }
 
-    fn matches(&self, key: &Key) -> bool {
-        self.key == *key
-    }
-
     pub fn pending_ops(&self) -> Vec<String> {
         let words = |update: &Option<Update>| match update {
             None => "to read it".to_owned(),
@@ -86,19 +82,19 @@ impl RecordedKey {
 
     pub fn on_output(&mut self, output: &Output) {
         match output {
-            Output::Storage(StorageRequest { ticket, op: StorageOp::Read { key } }) if self.matches(key) => {
+            Output::Storage(StorageRequest { ticket, op: StorageOp::Read { key } }) if *key == self.key => {
                 self.pending.insert(*ticket, None);
             }
             Output::Storage(StorageRequest { ticket, op: StorageOp::Apply { key, update } })
-                if self.matches(key) =>
+                if *key == self.key =>
             {
                 self.pending.insert(*ticket, Some(update.clone()));
             }
-            Output::Event(Event::HintStored { home, key }) if self.matches(key) => {
+            Output::Event(Event::HintStored { home, key }) if *key == self.key => {
                 self.hinted_homes.insert(*home);
             }
             Output::Event(Event::HintDelivered { home, key } | Event::HintRedirected { home, key })
-                if self.matches(key) =>
+                if *key == self.key =>
             {
                 self.hinted_homes.remove(home);
             }
@@ -117,11 +113,9 @@ impl RecordedKey {
             StorageCompletion::Applied { ticket, result } => {
                 if let (Some(Some(update)), Ok(Ok(change))) = (self.pending.remove(ticket), result) {
                     self.last_dot = change.dot.or(self.last_dot);
-                    self.siblings = Some(if self.deletes_record(&update) {
-                        Siblings::default()
-                    } else {
-                        change.siblings.clone()
-                    });
+                    let is_deleted = self.deletes_record(&update);
+                    self.siblings =
+                        Some(if is_deleted { Siblings::default() } else { change.siblings.clone() });
                     (self.unsynced, self.is_doubtful) = (Some(*ticket), false);
                 }
             }
@@ -135,7 +129,7 @@ impl RecordedKey {
     }
 
     fn on_records(&mut self, records: &[(Key, Siblings)]) {
-        if let Some((_, siblings)) = records.iter().find(|(key, _)| self.matches(key)) {
+        if let Some((_, siblings)) = records.iter().find(|(key, _)| *key == self.key) {
             self.on_read(siblings);
         }
     }

@@ -3,9 +3,10 @@
 use cartwheel_sim::report::page::PageHead;
 use cartwheel_sim::trace::MergedTrace;
 
-use super::summary::{AFTER_DIFFERENCE, plural, seconds, totals};
+use super::summary::{AFTER_DIFFERENCE, seconds, totals};
 use super::time_arg::format_wall_time;
 use super::{Recordings, ReplayedBoot, SHOWN_NS_DEFAULT};
+use crate::output::counted;
 
 pub(super) fn head(
     recordings: &Recordings,
@@ -22,15 +23,9 @@ pub(super) fn head(
     let since = since.map_or_else(|| format!("the last {} before it", seconds(SHOWN_NS_DEFAULT)), seconds);
     let facts = format!(
         "time 0 is {begins} · {} · shown: from {since} to {until} · {} events",
-        plural(all.len(), "boot"),
+        counted(all.len(), "boot"),
         merged.recording.steps()
     );
-    let mut findings = Vec::new();
-    let mut add_finding = |title: &str, lines: Vec<String>| {
-        if !lines.is_empty() {
-            findings.push((title.to_owned(), lines));
-        }
-    };
     let differences =
         all.iter().filter_map(|replayed| Some((replayed, replayed.outcome.difference.as_ref()?)));
     let differences = differences.map(|(replayed, difference)| {
@@ -42,15 +37,14 @@ pub(super) fn head(
     if !differences.is_empty() {
         differences.push(AFTER_DIFFERENCE.to_owned());
     }
-    add_finding("Outputs differ", differences);
-    add_finding("What is missing", all.iter().flat_map(|replayed| replayed.outcome.notes.clone()).collect());
-    add_finding("Clocks", clocks(&nodes, merged));
-    if merged.left_out > 0 {
-        add_finding(
-            "Not shown",
-            vec![format!("{} earlier events; --since, --until and --key choose", merged.left_out)],
-        );
-    }
+    let left_out = format!("{} earlier events; --since, --until and --key choose", merged.left_out);
+    let findings = [
+        ("Outputs differ", differences),
+        ("What is missing", all.iter().flat_map(|replayed| replayed.outcome.notes.clone()).collect()),
+        ("Clocks", clocks(&nodes, merged)),
+        ("Not shown", if merged.left_out > 0 { vec![left_out] } else { Vec::new() }),
+    ];
+    let findings = findings.into_iter().filter(|(_, lines)| !lines.is_empty());
     let counters = nodes.iter().flat_map(|name| {
         let boots = || all.iter().filter(|replayed| replayed.boot.origin.name == *name);
         let executed = boots().map(|replayed| replayed.outcome.executed).sum();
@@ -63,7 +57,7 @@ pub(super) fn head(
         facts,
         verdict: if is_red { "red" } else { "green" }.into(),
         summary: totals(all.iter()),
-        findings,
+        findings: findings.map(|(title, lines)| (title.to_owned(), lines)).collect(),
         counters: counters.collect(),
         ..PageHead::default()
     }
