@@ -64,7 +64,7 @@ pub fn is_replaceable(path: &Path) -> bool {
     fs::symlink_metadata(path).map_or(true, |found| found.is_file())
 }
 
-fn cannot_write(path: &Path, error: &io::Error) -> String {
+pub fn cannot_write(path: &Path, error: &io::Error) -> String {
     format!("{}: cannot write it: {error}", path.display())
 }
 

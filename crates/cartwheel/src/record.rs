@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
+use crate::files::cannot_write;
 use crate::output::print_progress;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -46,11 +47,8 @@ impl Trace<'_> {
             Format::Chrome => "; open it at ui.perfetto.dev".to_owned(),
             Format::Shiviz => format!("; ShiViz parses it with {SHIVIZ_PARSER}"),
         };
-        print_progress(&format!(
-            "trace         {} steps in {}{hint}",
-            recording.steps(),
-            self.path.display()
-        ));
+        let (steps, path) = (recording.steps(), self.path.display());
+        print_progress(&format!("trace         {steps} steps in {path}{hint}"));
         Ok(())
     }
 }
@@ -61,7 +59,7 @@ pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<
         write(&mut out)?;
         out.flush()
     });
-    written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))
+    written.map_err(|error| cannot_write(path, &error))
 }
 
 fn formats() -> impl TypedValueParser<Value = Format> {

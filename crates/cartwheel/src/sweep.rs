@@ -17,7 +17,6 @@ use std::sync::Mutex;
 
 use cartwheel_sim::fuzz::Shard;
 
-use self::file::ExistingFile;
 use self::frame::{Cell, Frame};
 use self::plan::Plan;
 use self::vary::VariedSetting;
@@ -81,21 +80,20 @@ pub fn run(args: &Args) -> CommandResult {
 }
 
 fn sweep(args: &SweepArgs) -> Result<(), String> {
-    let existing = if args.force { ExistingFile::Replace } else { ExistingFile::Refuse };
     if let Some(output) = &args.output {
-        file::check(output, existing)?;
+        file::check(output, args.force)?;
     }
     let scenario = args.scenario.as_deref().ok_or("a scenario is missing")?;
     let plan = Plan::new(scenario, &args.vary, args.seeds.clone())?;
-    let frame = plan.frame(run_shard(args, &plan));
+    let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
     if args.json {
         (0..frame.rows.len()).for_each(|index| print_line(&frame.json(index)));
         return Ok(());
     }
     if let Some(output) = &args.output {
-        file::write(&frame, output, existing)?;
+        file::write(&frame, output, args.force)?;
     }
-    if let Some(table) = summary::summary(&frame).filter(|table| !table.is_empty()) {
+    if let Some(table) = summary::summary(&frame) {
         print_line(&table);
     }
     if let Some(output) = &args.output {
@@ -107,19 +105,14 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
 
 /// Runs the shard, and returns one row for each run. The rows are ordered by run number, independent of the threads.
 fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
-    let runs = plan.runs_of(args.shard.unwrap_or(Shard::WHOLE));
+    let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
     let bar = progress_bar(Some(runs.clone().count() as u64), template);
     let next = Mutex::new(runs);
+    let take_run = || next.lock().expect("no thread panics while it takes one").next();
     let work = || {
-        let mut rows = Vec::new();
-        loop {
-            let Some(run) = next.lock().expect("no thread panics while it takes one").next() else {
-                return rows;
-            };
-            rows.push((run, plan.row(run, &plan.run(run))));
-            bar.inc(1);
-        }
+        let rows = std::iter::from_fn(take_run).map(|run| (run, plan.run(run)));
+        rows.inspect(|_| bar.inc(1)).collect::<Vec<_>>()
     };
     let mut rows: Vec<_> = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..fuzz::threads(args.threads)).map(|_| scope.spawn(work)).collect();
@@ -131,7 +124,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
 }
 
 fn print_merged(frame: &Frame) {
-    if let Some(table) = summary::summary(frame).filter(|table| !table.is_empty()) {
+    if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
     let missing = match merge::missing(frame) {

@@ -7,18 +7,12 @@ use std::path::Path;
 
 use super::frame::Frame;
 use super::{csv_file, parquet_file};
-use crate::files::{directory, temporary_for};
+use crate::files::{cannot_write, directory, temporary_for};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     Parquet,
     Csv,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExistingFile {
-    Refuse,
-    Replace,
 }
 
 impl Format {
@@ -33,10 +27,10 @@ impl Format {
     }
 }
 
-/// Reports a wrong path before the runs.
-pub fn check(path: &Path, existing: ExistingFile) -> Result<(), String> {
+/// Reports a wrong path before the runs. An existing file is wrong, unless `force` is true.
+pub fn check(path: &Path, force: bool) -> Result<(), String> {
     Format::of(path)?;
-    if existing == ExistingFile::Refuse && path.exists() {
+    if !force && path.exists() {
         return Err(already_exists(path));
     }
     let directory = directory(path);
@@ -47,9 +41,9 @@ pub fn check(path: &Path, existing: ExistingFile) -> Result<(), String> {
 }
 
 /// Writes the table to a temporary file in the same directory, which then replaces the file at `path`.
-pub fn write(frame: &Frame, path: &Path, existing: ExistingFile) -> Result<(), String> {
+pub fn write(frame: &Frame, path: &Path, force: bool) -> Result<(), String> {
     let format = Format::of(path)?;
-    let error_message = |error: io::Error| format!("{}: cannot write it: {error}", path.display());
+    let error_message = |error| cannot_write(path, &error);
     let mut file = temporary_for(path).map_err(error_message)?;
     let mut out = BufWriter::new(file.as_file_mut());
     match format {
@@ -60,10 +54,7 @@ pub fn write(frame: &Frame, path: &Path, existing: ExistingFile) -> Result<(), S
     .map_err(error_message)?;
     drop(out);
     file.as_file().sync_all().map_err(error_message)?;
-    let persisted = match existing {
-        ExistingFile::Refuse => file.persist_noclobber(path),
-        ExistingFile::Replace => file.persist(path),
-    };
+    let persisted = if force { file.persist(path) } else { file.persist_noclobber(path) };
     match persisted {
         Ok(_) => Ok(()),
         Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(path)),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::file::{self, ExistingFile, Format};
+use super::file::{self, Format};
 use super::frame::{Cell, Column, Frame, Kind, Metadata, RUN, text};
 use super::measure::measures;
 
@@ -21,14 +21,13 @@ pub struct Args {
 }
 
 pub fn run(args: &Args) -> Result<Frame, String> {
-    let existing = if args.force { ExistingFile::Replace } else { ExistingFile::Refuse };
-    file::check(&args.output, existing)?;
+    file::check(&args.output, args.force)?;
     let input = |path: &PathBuf| {
         let (path, has_types) = (path.clone(), Format::of(path)? == Format::Parquet);
         Ok(Input { frame: file::read(&path)?, path, has_types })
     };
     let frame = merge(args.inputs.iter().map(input).collect::<Result<_, String>>()?)?;
-    file::write(&frame, &args.output, existing)?;
+    file::write(&frame, &args.output, args.force)?;
     Ok(frame)
 }
 

@@ -16,16 +16,12 @@ use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::record::Field;
 use parquet::schema::types::{Type, TypePtr};
 
-use super::frame::{Cell, Column, Frame, Kind, Metadata};
+use super::frame::{Cell, Column, Frame, Kind};
 
 /// The number of rows in a row group. It is fixed, so that the same rows always give the same file.
 const ROW_GROUP_ROWS: usize = 65_536;
 
 pub fn write(frame: &Frame, out: &mut (impl Write + Send)) -> io::Result<()> {
-    try_write(frame, out).map_err(io::Error::other)
-}
-
-fn try_write(frame: &Frame, out: &mut (impl Write + Send)) -> Result<(), ParquetError> {
     let metadata =
         frame.metadata.iter().map(|(key, value)| KeyValue::new(key.clone(), value.clone())).collect();
     let properties = WriterProperties::builder()
@@ -97,13 +93,9 @@ pub fn read(file: File) -> Result<Frame, ParquetError> {
     let metadata = reader.metadata().file_metadata();
     let columns = metadata.schema().get_fields().iter().map(|field| column(field));
     let columns = columns.collect::<Result<Vec<_>, _>>()?;
-    let metadata: Metadata = metadata
-        .key_value_metadata()
-        .into_iter()
-        .flatten()
-        .filter(|pair| pair.key.starts_with("cartwheel."))
-        .map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default()))
-        .collect();
+    let pairs = metadata.key_value_metadata().into_iter().flatten();
+    let ours = pairs.filter(|pair| pair.key.starts_with("cartwheel."));
+    let metadata = ours.map(|pair| (pair.key.clone(), pair.value.clone().unwrap_or_default())).collect();
     let mut rows = Vec::new();
     for row in reader.get_row_iter(None)? {
         rows.push(row?.get_column_iter().map(|(name, field)| cell(name, field)).collect::<Result<_, _>>()?);

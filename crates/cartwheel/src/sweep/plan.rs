@@ -3,13 +3,12 @@
 use std::ops::Range;
 use std::path::Path;
 
-use cartwheel_sim::fuzz::Shard;
-use cartwheel_sim::{Report, Scenario};
+use cartwheel_sim::Scenario;
 use serde::Deserialize;
 use toml::de::DeTable;
 use toml::{Table, Value};
 
-use super::frame::{Cell, Column, Frame, Kind, Metadata, RUN, count};
+use super::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use super::measure::{Measure, measures};
 use super::vary::VariedSetting;
 use crate::output::quoted;
@@ -22,9 +21,10 @@ pub struct Plan {
     scenarios: Vec<Scenario>,
     settings: Vec<Vec<Cell>>,
     seeds: Range<u64>,
-    columns: Vec<Column>,
     measures: Vec<Measure>,
-    metadata: Metadata,
+    pub runs: u64,
+    pub columns: Vec<Column>,
+    pub metadata: Metadata,
 }
 
 impl Plan {
@@ -49,42 +49,24 @@ impl Plan {
             settings
                 .push(cells.iter().zip(&combination).map(|(cells, index)| cells[*index].clone()).collect());
         }
-        let metadata = metadata(path, &text, varied, &seeds, scenarios.len());
+        let runs = (scenarios.len() as u64).saturating_mul(seeds.end - seeds.start);
+        let metadata = metadata(path, &text, varied, &seeds, runs);
         let measures = measures();
         let columns = columns(varied, &measures);
-        Ok(Self { scenarios, settings, seeds, columns, measures, metadata })
+        Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
     }
 
-    pub fn runs(&self) -> u64 {
-        (self.scenarios.len() as u64).saturating_mul(self.seeds.end - self.seeds.start)
-    }
-
-    pub fn runs_of(&self, shard: Shard) -> impl Iterator<Item = u64> + Clone + Send + use<> {
-        shard.seeds(0..self.runs())
-    }
-
-    pub fn run(&self, run: u64) -> Report {
-        let (combination, seed) = self.combination_and_seed(run);
-        cartwheel_sim::run(&self.scenarios[combination], seed)
-    }
-
-    pub fn row(&self, run: u64, report: &Report) -> Vec<Cell> {
-        let (combination, seed) = self.combination_and_seed(run);
+    /// Simulates the run with this number, and returns its row.
+    pub fn run(&self, run: u64) -> Vec<Cell> {
+        let seeds = self.seeds.end - self.seeds.start;
+        let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);
+        let report = cartwheel_sim::run(&self.scenarios[combination], seed);
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
         row.push(count(seed));
-        row.extend(self.measures.iter().map(|measure| measure.cell(report)));
+        row.extend(self.measures.iter().map(|measure| measure.cell(&report)));
         row
-    }
-
-    pub fn frame(&self, rows: Vec<Vec<Cell>>) -> Frame {
-        Frame { columns: self.columns.clone(), rows, metadata: self.metadata.clone() }
-    }
-
-    fn combination_and_seed(&self, run: u64) -> (usize, u64) {
-        let seeds = self.seeds.end - self.seeds.start;
-        ((run / seeds) as usize, self.seeds.start + run % seeds)
     }
 }
 
@@ -108,17 +90,10 @@ fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
 
 /// Returns the metadata of the table. It does not depend on the shard or the machine, so the merged table is the same
 /// as that of a single machine.
-fn metadata(
-    path: &Path,
-    text: &str,
-    varied: &[VariedSetting],
-    seeds: &Range<u64>,
-    combinations: usize,
-) -> Metadata {
+fn metadata(path: &Path, text: &str, varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
     let name = path.file_name().unwrap_or_default();
     let varied: String = varied.iter().map(|vary| format!(" --vary {vary}")).collect();
     let command = format!("cartwheel sweep {}{varied} --seeds {}..{}", quoted(name), seeds.start, seeds.end);
-    let rows = (combinations as u64).saturating_mul(seeds.end - seeds.start);
     let entry = |name: &str, value: String| (format!("cartwheel.{name}"), value);
     vec![
         entry("version", env!("CARGO_PKG_VERSION").to_owned()),

@@ -4,7 +4,7 @@ use super::frame::{Cell, Frame, RUN, text};
 use crate::table::Table;
 
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
-/// and the seed.
+/// and the seed. It returns `None` if there are no rows, or if a column is missing.
 pub fn summary(frame: &Frame) -> Option<Table> {
     let (run, seed) = (frame.position(RUN)?, frame.position("seed")?);
     let settings = run + 1..seed;
@@ -42,7 +42,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
         ]);
         table.push(cells);
     }
-    Some(table)
+    (!table.is_empty()).then_some(table)
 }
 
 fn percent(part: Option<f64>) -> String {

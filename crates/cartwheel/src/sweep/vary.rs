@@ -52,25 +52,24 @@ impl VariedSetting {
         })
     }
 
-    /// Returns the name for the column. Settings of the cluster have no prefix.
-    fn name(&self) -> String {
-        let path = self.path().replace(['.', '['], "_").replace(']', "");
-        path.strip_prefix("cluster_").map_or(path.clone(), str::to_owned)
-    }
-
-    /// Returns the column for this setting. `is_taken` returns whether another column already has a name.
+    /// Returns the column for this setting. Settings of the cluster have no prefix, unless `is_taken` says that another
+    /// column already has this name.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
-        let name = self.name();
-        let name = if is_taken(&name) { self.path().replace('.', "_") } else { name };
-        match self.value_type() {
-            ValueType::Durations { unit, .. } => Column::new(format!("{name}_{unit}"), Kind::Int),
-            ValueType::Plain(kind) => Column::new(name, kind),
+        let path = self.path().replace(['.', '['], "_").replace(']', "");
+        let name = path.strip_prefix("cluster_").unwrap_or(&path);
+        let name = if is_taken(name) { self.path().replace('.', "_") } else { name.to_owned() };
+        match self.durations() {
+            Some((unit, _)) => Column::new(format!("{name}_{unit}"), Kind::Int),
+            None => Column::new(name, self.kind()),
         }
     }
 
     pub fn cells(&self) -> Vec<Cell> {
-        let value_type = self.value_type();
-        self.values.iter().map(|value| cell(&value_type, value)).collect()
+        if let Some((_, counts)) = self.durations() {
+            return counts.into_iter().map(|it| count(u64::try_from(it).unwrap_or(u64::MAX))).collect();
+        }
+        let kind = self.kind();
+        self.values.iter().map(|value| cell(kind, value)).collect()
     }
 
     /// Sets value `index` in a scenario. This does not check whether the scenario is still valid; the loader does.
@@ -94,55 +93,37 @@ impl VariedSetting {
         format!("{}: there is no {step} in the scenario", self.path())
     }
 
-    fn value_type(&self) -> ValueType {
+    /// Returns a unit and the values in this unit, if all values are durations.
+    fn durations(&self) -> Option<(&'static str, Vec<u128>)> {
+        let to_ns = |value: &Value| Some(humantime::parse_duration(value.as_str()?).ok()?.as_nanos());
+        let all_ns: Vec<u128> = self.values.iter().map(to_ns).collect::<Option<_>>()?;
+        let (unit, unit_ns) = if all_ns.iter().all(|ns| ns % 1_000 == 0) { ("us", 1_000) } else { ("ns", 1) };
+        Some((unit, all_ns.iter().map(|ns| ns / unit_ns).collect()))
+    }
+
+    fn kind(&self) -> Kind {
         let all = |predicate: fn(&Value) -> bool| self.values.iter().all(predicate);
-        let is_number = |value: &Value| matches!(value, Value::Integer(_) | Value::Float(_));
-        if all(|value| duration_ns(value).is_some()) {
-            let whole = all(|value| duration_ns(value).is_some_and(|ns| ns % 1_000 == 0));
-            return if whole {
-                ValueType::Durations { unit: "us", ns: 1_000 }
-            } else {
-                ValueType::Durations { unit: "ns", ns: 1 }
-            };
-        }
-        ValueType::Plain(if all(Value::is_integer) {
+        if all(Value::is_integer) {
             Kind::Int
-        } else if all(is_number) {
+        } else if all(|value| value.is_integer() || value.is_float()) {
             Kind::Float
         } else if all(Value::is_bool) {
             Kind::Bool
         } else {
             Kind::Text
-        })
+        }
     }
 }
 
-enum ValueType {
-    /// Durations, in a unit that has `ns` nanoseconds.
-    Durations {
-        unit: &'static str,
-        ns: u32,
-    },
-    Plain(Kind),
-}
-
-fn cell(value_type: &ValueType, value: &Value) -> Cell {
-    match (value_type, value) {
-        (ValueType::Durations { ns, .. }, value) => {
-            let times = duration_ns(value).unwrap_or(0) / u128::from(*ns);
-            count(u64::try_from(times).unwrap_or(u64::MAX))
-        }
-        (ValueType::Plain(Kind::Int), Value::Integer(value)) => (*value).into(),
-        (ValueType::Plain(Kind::Float), Value::Integer(value)) => (*value as f64).into(),
-        (ValueType::Plain(Kind::Float), Value::Float(value)) => (*value).into(),
-        (ValueType::Plain(Kind::Bool), Value::Boolean(value)) => (*value).into(),
+fn cell(kind: Kind, value: &Value) -> Cell {
+    match (kind, value) {
+        (Kind::Int, Value::Integer(value)) => (*value).into(),
+        (Kind::Float, Value::Integer(value)) => (*value as f64).into(),
+        (Kind::Float, Value::Float(value)) => (*value).into(),
+        (Kind::Bool, Value::Boolean(value)) => (*value).into(),
         (_, Value::String(text)) => text.as_str().into(),
         (_, value) => value.to_string().into(),
     }
-}
-
-fn duration_ns(value: &Value) -> Option<u128> {
-    Some(humantime::parse_duration(value.as_str()?).ok()?.as_nanos())
 }
 
 impl fmt::Display for VariedSetting {
