@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use cartwheel_load::{Event, Figure, Load, Loop, Plan, Popularity, Sizes, Target, Workload};
+use cartwheel_load::{Event, Figure, Loop, Plan, Popularity, Sizes, Target, Workload};
 use clap::value_parser;
 use humantime::parse_duration;
 use indicatif::{ProgressBar, ProgressDrawTarget};
@@ -173,7 +173,7 @@ fn plan(args: &Args) -> Result<Plan, String> {
         records: requests.records,
         bucket: args.bucket.clone(),
         bucket_type: args.bucket_type.clone(),
-        load: if args.no_load { Load::Skipped } else { Load::Within(args.load_time_max) },
+        load_time_max: (!args.no_load).then_some(args.load_time_max),
         clients: pace.clients as usize,
         pipeline: pace.pipeline as usize,
         threads: usize::from(pace.threads).min(pace.clients as usize),
@@ -191,13 +191,13 @@ fn plan(args: &Args) -> Result<Plan, String> {
 fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
     match event {
         Event::Note(note) => bar.suspend(|| print_progress(&note)),
-        Event::Progress(progress) if bar.is_hidden() => {
-            let tenth = (progress.share * 10.0) as u32;
+        Event::Progress { text, share } if bar.is_hidden() => {
+            let tenth = (share * 10.0) as u32;
             if last_tenth.replace(tenth) != tenth {
-                print_progress(&progress);
+                print_progress(&text);
             }
         }
-        Event::Progress(progress) => bar.set_message(progress.to_string()),
+        Event::Progress { text, .. } => bar.set_message(text),
     }
 }
 

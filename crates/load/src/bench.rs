@@ -9,17 +9,17 @@ use rand::rngs::SmallRng;
 
 use crate::codec::Codec;
 use crate::error::Error;
-use crate::keys::{Chooser, Popularity};
+use crate::keys::Chooser;
 use crate::node_check;
 use crate::operation::{RequestGenerator, Work};
-use crate::plan::{Load, Plan};
+use crate::plan::Plan;
 use crate::records::Records;
 use crate::schedule::{Loop, Schedule};
-use crate::servers::{self, Server};
+use crate::servers::{self, CpuUsage};
 use crate::tally::{NEVER_SENT, Tally};
 use crate::target::Target;
 use crate::values::Values;
-use crate::watch::{Event, EventHandler, Progress};
+use crate::watch::{Event, EventHandler};
 use crate::worker::{Worker, WorkerContext};
 use crate::workload::Kind;
 
@@ -43,15 +43,13 @@ pub(crate) struct Bench<'a> {
 pub(crate) struct Burst {
     pub tally: Tally,
     pub took: Duration,
-    /// The CPU time that each server used, or `None` if the servers' processes were not found.
-    pub servers: Option<Vec<Server>>,
-    pub own_cpu: Option<Duration>,
+    pub cpu: CpuUsage,
 }
 
 impl Burst {
     /// Returns the CPU time that all servers used for each successful operation.
     pub fn server_cpu(&self) -> Option<Duration> {
-        let all: Duration = self.servers.as_ref()?.iter().map(|server| server.cpu).sum();
+        let all: Duration = self.cpu.servers.as_ref()?.iter().map(|server| server.cpu).sum();
         Some(all.div_f64(self.tally.succeeded().max(1) as f64))
     }
 
@@ -62,11 +60,7 @@ impl Burst {
     pub fn append(&mut self, later: &Self) {
         self.tally.append(&later.tally);
         self.took += later.took;
-        self.own_cpu = self.own_cpu.zip(later.own_cpu).map(|(own_cpu, more)| own_cpu + more);
-        self.servers = self.servers.take().zip(later.servers.as_ref()).map(|(mut all, more)| {
-            all.iter_mut().zip(more).for_each(|(server, more)| server.cpu += more.cpu);
-            all
-        });
+        self.cpu = self.cpu.combine(&later.cpu, Duration::saturating_add);
     }
 }
 
@@ -93,9 +87,9 @@ impl<'a> Bench<'a> {
         let records = Records::new(plan.records, run, plan.workload.has(Kind::Update));
         let mut bench =
             Self { target, plan, codec, records, records_at_first: 0, loaded: None, values, pids };
-        let count = match plan.load {
-            Load::Skipped => plan.records,
-            Load::Within(duration) => {
+        let count = match plan.load_time_max {
+            None => plan.records,
+            Some(duration) => {
                 let clients = plan.clients as u64;
                 let schedule = Schedule::new(Loop::Closed, clients, Duration::ZERO, duration, plan.records);
                 let work = Work::Load { may_exist: plan.bucket.is_some() };
@@ -108,10 +102,9 @@ impl<'a> Bench<'a> {
             }
         };
         if count < plan.records {
-            watch(Event::Note(format!(
-                "{count} of {} records were loaded in time; the run is about those",
-                plan.records
-            )));
+            let note =
+                format!("{count} of {} records were loaded in time; the run is about those", plan.records);
+            watch(Event::Note(note));
         }
         bench.records = bench.records.with_loaded(count);
         bench.records_at_first = count;
@@ -133,14 +126,13 @@ impl<'a> Bench<'a> {
         schedule: &Schedule,
         watch: EventHandler<'_>,
     ) -> Result<Burst, Error> {
-        let (succeeded, failed) = (AtomicU64::new(0), AtomicU64::new(0));
         let context = WorkerContext {
             schedule,
             codec: &self.codec,
             began: Instant::now(),
             pipeline: self.plan.pipeline,
-            succeeded: &succeeded,
-            failed: &failed,
+            succeeded: AtomicU64::new(0),
+            failed: AtomicU64::new(0),
         };
         let planned = schedule.end - schedule.warmup;
         let slice = (planned / SLICES_MAX).max(SLICE_MIN);
@@ -173,14 +165,12 @@ impl<'a> Bench<'a> {
         // If the maximum number of operations was reached, the burst ended with its last operation.
         let reached_maximum = tally.succeeded() + tally.failed >= schedule.operations_max;
         let took = if reached_maximum { tally.last } else { tally.last.max(planned) };
-        let (servers, own_cpu) = used.since();
-        Ok(Burst { tally, took, servers, own_cpu })
+        let cpu = CpuUsage::now(&self.pids).combine(&used, Duration::saturating_sub);
+        Ok(Burst { tally, took, cpu })
     }
 
     fn request_generator(&self, work: &Work, thread: usize) -> RequestGenerator<'_> {
-        let popularity =
-            if matches!(work, Work::Load { .. }) { Popularity::Uniform } else { self.plan.popularity };
-        let chooser = Chooser::new(popularity, thread, self.plan.threads);
+        let chooser = Chooser::new(self.plan.popularity, thread, self.plan.threads);
         let seed = self.plan.seed.wrapping_add(thread as u64);
         RequestGenerator::new(work.clone(), &self.records, self.values.clone(), chooser, seed)
     }
@@ -212,37 +202,14 @@ impl<'a> Bench<'a> {
                 continue;
             }
             let count = context.succeeded.load(Ordering::Relaxed);
-            watch(Event::Progress(Progress {
-                name: name.to_owned(),
-                succeeded: count,
-                per_second: (count - reported_count) as f64 / (now - reported).as_secs_f64(),
-                failed: context.failed.load(Ordering::Relaxed),
-                share: now.div_duration_f64(end).max(count as f64 / operations_max as f64).min(1.0),
-            }));
+            let per_second = (count - reported_count) as f64 / (now - reported).as_secs_f64();
+            let failed = context.failed.load(Ordering::Relaxed);
+            let share = now.div_duration_f64(end).max(count as f64 / operations_max as f64).min(1.0);
+            let percent = share * 100.0;
+            let text =
+                format!("{name}: {percent:.0} %, {count} operations, {per_second:.0}/s, {failed} failed");
+            watch(Event::Progress { text, share });
             (reported, reported_count) = (now, count);
         }
-    }
-}
-
-struct CpuUsage {
-    pids: Vec<i32>,
-    servers: Option<Vec<Server>>,
-    own_cpu: Option<Duration>,
-}
-
-impl CpuUsage {
-    fn now(pids: &[i32]) -> Self {
-        let own_cpu = servers::cpu_time(&[std::process::id().cast_signed()]).map(|it| it[0].cpu);
-        let servers = if pids.is_empty() { None } else { servers::cpu_time(pids) };
-        Self { pids: pids.to_owned(), servers, own_cpu }
-    }
-
-    fn since(self) -> (Option<Vec<Server>>, Option<Duration>) {
-        let now = Self::now(&self.pids);
-        let less =
-            |(now, then): (Server, Server)| Server { pid: now.pid, cpu: now.cpu.saturating_sub(then.cpu) };
-        let servers =
-            now.servers.zip(self.servers).map(|(now, then)| now.into_iter().zip(then).map(less).collect());
-        (servers, now.own_cpu.zip(self.own_cpu).map(|(now, then)| now.saturating_sub(then)))
     }
 }

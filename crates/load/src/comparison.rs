@@ -58,12 +58,8 @@ impl Ratio {
             return None;
         }
         rounds.sort_by(f64::total_cmp);
-        let middle = rounds.len() / 2;
-        let median = if rounds.len() % 2 == 1 {
-            rounds[middle]
-        } else {
-            f64::midpoint(rounds[middle - 1], rounds[middle])
-        };
+        // If the number of rounds is odd, these two are the same round.
+        let median = f64::midpoint(rounds[(rounds.len() - 1) / 2], rounds[rounds.len() / 2]);
         Some(Self { of, median, lowest: *rounds.first()?, highest: *rounds.last()? })
     }
 }
@@ -71,11 +67,7 @@ impl Ratio {
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "A\n{}\n\nB\n{}\n", self.a, self.b)?;
-        write!(
-            f,
-            "A / B         {:>10} {:>9} {:>9}   of {} rounds",
-            "median", "lowest", "highest", self.rounds
-        )?;
+        write!(f, "A / B             median    lowest   highest   of {} rounds", self.rounds)?;
         self.ratios.iter().try_for_each(|Ratio { of, median, lowest, highest }| {
             write!(f, "\n{of:13} {median:>10.3} {lowest:>9.3} {highest:>9.3}")
         })

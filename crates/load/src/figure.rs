@@ -118,11 +118,7 @@ impl fmt::Display for Figure {
                 writeln!(f, "<path class=\"{class}\" d=\"M{at} 26h24\"/>")?;
                 text(f, "", (at + 32.0, 30.5), "start", &cluster.name)?;
             }
-            percentiles.draw_line(
-                f,
-                class,
-                cluster.percentiles.iter().map(|(nines, ms)| Some((*nines, *ms))),
-            )?;
+            percentiles.draw_line(f, class, cluster.percentiles.iter().copied().map(Some))?;
             rate.draw_line(f, class, cluster.time_points.iter().map(|it| Some((it.seconds, it.per_second))))?;
             p99.draw_line(f, class, cluster.time_points.iter().map(|it| Some((it.seconds, it.p99_ms?))))?;
             for time_point in cluster.time_points.iter().filter(|it| it.has_failures) {

@@ -36,12 +36,12 @@ pub use comparison::{Comparison, Ratio};
 pub use error::Error;
 pub use figure::Figure;
 pub use keys::Popularity;
-pub use plan::{Load, Plan};
+pub use plan::Plan;
 pub use report::{KindReport, Latency, LoadReport, Report, ServerReport};
 pub use schedule::Loop;
 pub use target::{Protocol, Target};
 pub use values::Sizes;
-pub use watch::{Event, EventHandler, Progress};
+pub use watch::{Event, EventHandler};
 pub use workload::{Kind, Workload};
 
 /// Sends requests to a cluster, and measures it. Failed requests are not errors: the report counts them.

@@ -15,11 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pings all nodes. It returns an error only if none of them answers.
 pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
-    let results = target
-        .addresses
-        .iter()
-        .map(|address| ping(*address, codec).map_err(|error| format!("{address}: {error}")));
-    let failures: Vec<_> = results.filter_map(Result::err).collect();
+    let failure = |address: &SocketAddr| Some(format!("{address}: {}", ping(*address, codec).err()?));
+    let failures: Vec<_> = target.addresses.iter().filter_map(failure).collect();
     if failures.len() == target.addresses.len() {
         return Err(Error::NoNodeAnswers(failures));
     }
@@ -27,24 +24,23 @@ pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_
     Ok(())
 }
 
-fn ping(address: SocketAddr, codec: &Codec) -> Result<(), String> {
-    let io = |error: std::io::Error| error.to_string();
+fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Error>> {
     let began = Instant::now();
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).map_err(io)?;
+    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     let (mut outgoing, mut incoming) = (BytesMut::new(), BytesMut::new());
     codec.encode(&Request::Ping, &mut outgoing);
-    stream.write_all(&outgoing).map_err(io)?;
+    stream.write_all(&outgoing)?;
     let mut buffer = [0; 4_096];
     loop {
         match codec.decode(&Request::Ping, &mut incoming)? {
-            Some(Response::Refused(why)) => return Err(why),
+            Some(Response::Refused(why)) => return Err(why.into()),
             Some(_) => return Ok(()),
             None => {}
         }
         let left = TIMEOUT.checked_sub(began.elapsed()).filter(|left| !left.is_zero());
-        stream.set_read_timeout(Some(left.ok_or("no answer in time")?)).map_err(io)?;
-        match stream.read(&mut buffer).map_err(io)? {
-            0 => return Err("it hangs up".to_owned()),
+        stream.set_read_timeout(Some(left.ok_or("no answer in time")?))?;
+        match stream.read(&mut buffer)? {
+            0 => return Err("it hangs up".into()),
             bytes => incoming.extend_from_slice(&buffer[..bytes]),
         }
     }

@@ -16,16 +16,10 @@ const SCAN_MAX: u32 = 100;
 
 #[derive(Debug)]
 pub(crate) struct Operation {
-    pub action: Action,
+    pub kind: Kind,
     record: u64,
     /// The time from which the latency of the operation is measured.
     pub due: Duration,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Action {
-    Load,
-    Run(Kind),
 }
 
 #[derive(Clone, Debug)]
@@ -50,26 +44,27 @@ impl<'a> RequestGenerator<'a> {
         Self { work, records, values, chooser, rng: SmallRng::seed_from_u64(seed) }
     }
 
+    pub fn is_loading(&self) -> bool {
+        matches!(self.work, Work::Load { .. })
+    }
+
     pub fn begin_operation(&mut self, due: Duration) -> (Operation, Request) {
-        let action = match &self.work {
-            Work::Load { .. } => Action::Load,
-            Work::Mix(workload) => Action::Run(workload.draw(&mut self.rng)),
+        let kind = match &self.work {
+            Work::Load { .. } => Kind::Insert,
+            Work::Mix(workload) => workload.draw(&mut self.rng),
         };
-        let record = match action {
-            Action::Load | Action::Run(Kind::Insert) => self.records.insert(),
-            Action::Run(_) => self.chooser.choose(self.records.count(), &mut self.rng),
+        let record = match kind {
+            Kind::Insert => self.records.insert(),
+            _ => self.chooser.choose(self.records.count(), &mut self.rng),
         };
-        let operation = Operation { action, record, due };
         let key = self.records.key(record);
-        let request = match action {
-            Action::Load if matches!(self.work, Work::Load { may_exist: true }) => Request::Head { key },
-            Action::Load | Action::Run(Kind::Insert | Kind::Update) => self.put(record),
-            Action::Run(Kind::Read | Kind::Modify) => Request::Get { key },
-            Action::Run(Kind::Scan) => {
-                Request::Scan { from: key, count: self.rng.random_range(1..=SCAN_MAX) }
-            }
+        let request = match kind {
+            Kind::Insert if matches!(self.work, Work::Load { may_exist: true }) => Request::Head { key },
+            Kind::Insert | Kind::Update => self.put(record, self.records.context(record)),
+            Kind::Read | Kind::Modify => Request::Get { key },
+            Kind::Scan => Request::Scan { from: key, count: self.rng.random_range(1..=SCAN_MAX) },
         };
-        (operation, request)
+        (Operation { kind, record, due }, request)
     }
 
     /// Returns the next request of the operation after the response to `request`, or `None` if the operation is complete.
@@ -83,11 +78,10 @@ impl<'a> RequestGenerator<'a> {
         if let Response::Done { context: Some(context), .. } = response {
             self.records.remember_context(record, context);
         }
-        let is_first = !matches!(request, Request::Put { .. });
-        match (operation.action, response) {
-            (Action::Load, Response::Missing) if is_first => Some(self.put(record)),
-            (Action::Run(Kind::Modify), Response::Done { context, .. }) if is_first => {
-                Some(self.put_with_context(record, context.clone()))
+        match (request, response) {
+            (Request::Head { .. }, Response::Missing) => Some(self.put(record, self.records.context(record))),
+            (Request::Get { .. }, Response::Done { context, .. }) if operation.kind == Kind::Modify => {
+                Some(self.put(record, context.clone()))
             }
             _ => {
                 self.finish(operation);
@@ -98,24 +92,14 @@ impl<'a> RequestGenerator<'a> {
 
     /// Ends an operation that has completed or failed. It sends no further requests.
     pub fn finish(&self, operation: &Operation) {
-        if matches!(operation.action, Action::Load | Action::Run(Kind::Insert)) {
+        if operation.kind == Kind::Insert {
             self.records.finish_insert(operation.record);
         }
     }
 
-    fn put(&mut self, record: u64) -> Request {
-        let context = self.records.context(record);
-        self.put_with_context(record, context)
-    }
-
-    fn put_with_context(&mut self, record: u64, context: Option<bytes::Bytes>) -> Request {
-        let value = self.values.make(&mut self.rng);
-        Request::Put {
-            key: self.records.key(record),
-            value,
-            context,
-            wants_context: self.records.keeps_contexts(),
-        }
+    fn put(&mut self, record: u64, context: Option<bytes::Bytes>) -> Request {
+        let (key, value) = (self.records.key(record), self.values.make(&mut self.rng));
+        Request::Put { key, value, context, wants_context: self.records.keeps_contexts() }
     }
 }
 

@@ -17,7 +17,9 @@ pub struct Plan {
     pub bucket: Option<String>,
     /// `None` selects the default bucket type.
     pub bucket_type: Option<String>,
-    pub load: Load,
+    /// The records are written first. If this takes longer than the given time, the run continues with the records that
+    /// were written. `None`: they exist already.
+    pub load_time_max: Option<Duration>,
     pub clients: usize,
     /// The maximum number of unanswered requests on each connection, at least 1.
     pub pipeline: usize,
@@ -32,11 +34,4 @@ pub struct Plan {
     /// listen at the target's addresses.
     pub pids: Vec<i32>,
     pub seed: u64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Load {
-    Skipped,
-    /// The records are written first. If this takes longer than the given time, the run continues with the records that were written.
-    Within(Duration),
 }

@@ -88,7 +88,12 @@ impl Report {
             *errors.entry(why.clone()).or_default() += times;
         }
         let per_operation = |cpu: Duration| cpu.as_secs_f64() * 1e6 / operations.max(1) as f64;
-        let servers = burst.servers.iter().flatten();
+        let servers = burst.cpu.servers.iter().flatten();
+        let kinds = tally.kinds.iter().map(|(&kind, latencies)| KindReport {
+            kind,
+            operations: latencies.len(),
+            latency: Latency::new(latencies),
+        });
         Self {
             target: bench.target.to_string(),
             bucket: match &codec.bucket_type {
@@ -113,20 +118,12 @@ impl Report {
             missing: tally.missing,
             siblings: tally.siblings,
             latency: Latency::new(&tally.all_latencies()),
-            kinds: tally
-                .kinds
-                .iter()
-                .map(|(kind, latencies)| KindReport {
-                    kind: *kind,
-                    operations: latencies.len(),
-                    latency: Latency::new(latencies),
-                })
-                .collect(),
+            kinds: kinds.collect(),
             server_cpu_us: burst.server_cpu().map(|cpu| cpu.as_secs_f64() * 1e6),
             servers: servers
                 .map(|server| ServerReport { pid: server.pid, cpu_us: per_operation(server.cpu) })
                 .collect(),
-            generator_busy: burst.own_cpu.map(|cpu| {
+            generator_busy: burst.cpu.own.map(|cpu| {
                 cpu.div_duration_f64(burst.took.max(Duration::from_nanos(1))) / plan.threads as f64
             }),
             load: loaded.map(|load| LoadReport {
@@ -171,12 +168,11 @@ impl fmt::Display for Report {
         if let Some(load) = &self.load {
             writeln!(f, "load          {} records in {:.1} s", load.records, load.seconds)?;
         }
+        let Self { operations, seconds, operations_per_second, .. } = self;
         writeln!(
             f,
-            "run           {} operations in {:.1} s, {:.0}/s",
-            self.operations, self.seconds, self.operations_per_second
+            "run           {operations} operations in {seconds:.1} s, {operations_per_second:.0}/s\n"
         )?;
-        writeln!(f)?;
         self.write_latencies(f)?;
         self.write_cpu(f)?;
         self.write_problems(f)
@@ -190,11 +186,9 @@ impl Report {
             "{:13} {:>10} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9} {:>9}",
             "latency in ms", "operations", "mean", "p50", "p90", "p99", "p99.9", "p99.99", "max"
         )?;
-        let all = KindReport { kind: Kind::Read, operations: self.operations, latency: self.latency };
-        let kinds = self.kinds.iter().map(|kind| (kind.kind.name(), kind));
-        for (name, KindReport { operations, latency, .. }) in
-            kinds.chain((self.kinds.len() > 1).then_some(("all", &all)))
-        {
+        let kinds = self.kinds.iter().map(|it| (it.kind.name(), it.operations, it.latency));
+        let all = (self.kinds.len() > 1).then_some(("all", self.operations, self.latency));
+        for (name, operations, latency) in kinds.chain(all) {
             write!(f, "{name:13} {operations:>10}")?;
             let Latency { mean_ms, p50_ms, p90_ms, p99_ms, p999_ms, p9999_ms, max_ms } = latency;
             for ms in [mean_ms, p50_ms, p90_ms, p99_ms, p999_ms, p9999_ms, max_ms] {
@@ -206,29 +200,22 @@ impl Report {
     }
 
     fn write_cpu(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.server_cpu_us {
-            Some(_) if self.operations == 0 => write!(f, "server CPU    unknown: no operation succeeded")?,
+        let cpu = match self.server_cpu_us {
+            Some(_) if self.operations == 0 => "unknown: no operation succeeded".to_owned(),
             Some(cpu) => {
-                let servers: Vec<_> =
-                    self.servers.iter().map(|it| format!("{:.1} by process {}", it.cpu_us, it.pid)).collect();
-                write!(f, "server CPU    {cpu:.1} us an operation: {}", servers.join(", "))?;
+                let servers = self.servers.iter().map(|it| format!("{:.1} by process {}", it.cpu_us, it.pid));
+                format!("{cpu:.1} us an operation: {}", servers.collect::<Vec<_>>().join(", "))
             }
-            None => write!(
-                f,
-                "server CPU    unknown: the processes are not all on this machine, or one has ended"
-            )?,
-        }
-        match self.generator_busy.filter(|busy| *busy > BUSY_MAX) {
-            Some(busy) => write!(
-                f,
-                "\ngenerator     busy for {:.0} % of the time: give it more --threads, or a machine of its own",
-                busy * 100.0
-            ),
-            None => Ok(()),
-        }
+            None => "unknown: the processes are not all on this machine, or one has ended".to_owned(),
+        };
+        write!(f, "server CPU    {cpu}")
     }
 
     fn write_problems(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(busy) = self.generator_busy.filter(|busy| *busy > BUSY_MAX) {
+            let advice = "give it more --threads, or a machine of its own";
+            write!(f, "\ngenerator     busy for {:.0} % of the time: {advice}", busy * 100.0)?;
+        }
         if self.missing > 0 {
             write!(f, "\nmissing       {} reads found nothing", self.missing)?;
         }

@@ -10,6 +10,28 @@ pub(crate) struct Server {
     pub cpu: Duration,
 }
 
+#[derive(Clone, Debug)]
+pub(crate) struct CpuUsage {
+    /// The CPU time that each server used, or `None` if the servers' processes were not found.
+    pub servers: Option<Vec<Server>>,
+    pub own: Option<Duration>,
+}
+
+impl CpuUsage {
+    pub fn now(pids: &[i32]) -> Self {
+        let own = system::cpu_time(std::process::id().cast_signed());
+        Self { servers: if pids.is_empty() { None } else { cpu_time(pids) }, own }
+    }
+
+    /// Applies `operation` to the two times of each process.
+    pub fn combine(&self, other: &Self, operation: fn(Duration, Duration) -> Duration) -> Self {
+        let server = |(a, b): (&Server, &Server)| Server { pid: a.pid, cpu: operation(a.cpu, b.cpu) };
+        let servers = self.servers.as_ref().zip(other.servers.as_ref());
+        let servers = servers.map(|(a, b)| a.iter().zip(b).map(server).collect());
+        Self { servers, own: self.own.zip(other.own).map(|(a, b)| operation(a, b)) }
+    }
+}
+
 /// Returns the processes that listen at `addresses`. Processes of other machines and of other users are not found.
 pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
     let local: Vec<_> = addresses.iter().copied().filter(|address| is_local(address.ip())).collect();
@@ -17,7 +39,7 @@ pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
 }
 
 /// Returns the CPU time of each process, or `None` if one of them has ended.
-pub(crate) fn cpu_time(pids: &[i32]) -> Option<Vec<Server>> {
+fn cpu_time(pids: &[i32]) -> Option<Vec<Server>> {
     pids.iter().map(|pid| Some(Server { pid: *pid, cpu: system::cpu_time(*pid)? })).collect()
 }
 
@@ -49,10 +71,8 @@ mod system {
     }
 
     fn has_socket(process: &Process, inodes: &BTreeSet<u64>) -> bool {
-        let files = process.fd().into_iter().flatten().flatten();
-        files
-            .into_iter()
-            .any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
+        let mut files = process.fd().into_iter().flatten().flatten();
+        files.any(|file| matches!(file.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
     }
 
     pub fn cpu_time(pid: i32) -> Option<Duration> {

@@ -20,17 +20,6 @@ pub struct Sizes {
     draw: WeightedIndex<f64>,
 }
 
-impl Sizes {
-    fn draw(&self, rng: &mut impl Rng) -> usize {
-        let range = &self.ranges[self.draw.sample(rng)];
-        rng.random_range(range.clone())
-    }
-
-    fn max(&self) -> usize {
-        self.ranges.iter().map(|range| *range.end()).max().unwrap_or(0)
-    }
-}
-
 impl FromStr for Sizes {
     type Err = String;
 
@@ -71,15 +60,17 @@ pub(crate) struct Values {
 
 impl Values {
     pub fn new(sizes: &Sizes, rng: &mut impl Rng) -> Self {
-        let mut pool = vec![0; POOL_BYTES + sizes.max()];
+        let size_max = sizes.ranges.iter().map(|range| *range.end()).max().unwrap_or(0);
+        let mut pool = vec![0; POOL_BYTES + size_max];
         rng.fill_bytes(&mut pool);
         Self { sizes: sizes.clone(), pool: pool.into() }
     }
 
     /// Returns a new value. This does not copy any bytes.
     pub fn make(&self, rng: &mut impl Rng) -> Bytes {
-        let (at, size) = (rng.random_range(0..POOL_BYTES), self.sizes.draw(rng));
-        self.pool.slice(at..at + size)
+        let at = rng.random_range(0..POOL_BYTES);
+        let sizes = self.sizes.ranges[self.sizes.draw.sample(rng)].clone();
+        self.pool.slice(at..at + rng.random_range(sizes))
     }
 }
 

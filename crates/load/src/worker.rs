@@ -13,10 +13,9 @@ use mio::{Events, Poll, Token};
 use crate::alarm::Alarm;
 use crate::codec::{Codec, Response};
 use crate::connection::{Connection, SentRequest};
-use crate::operation::{Action, RequestGenerator};
+use crate::operation::RequestGenerator;
 use crate::schedule::Schedule;
 use crate::tally::Tally;
-use crate::workload::Kind;
 
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -31,8 +30,8 @@ pub(crate) struct WorkerContext<'a> {
     pub codec: &'a Codec,
     pub began: Instant,
     pub pipeline: usize,
-    pub succeeded: &'a AtomicU64,
-    pub failed: &'a AtomicU64,
+    pub succeeded: AtomicU64,
+    pub failed: AtomicU64,
 }
 
 impl WorkerContext<'_> {
@@ -222,17 +221,13 @@ impl<'a> Worker<'a> {
         self.plan_request(client, now);
         match response {
             Response::Refused(why) => return self.record_failure(why, now),
-            Response::Missing if operation.action != Action::Load => self.tally.missing += 1,
+            Response::Missing if !self.generator.is_loading() => self.tally.missing += 1,
             Response::Done { has_siblings: true, .. } => self.tally.siblings += 1,
             _ => {}
         }
         self.context.succeeded.fetch_add(1, Ordering::Relaxed);
         if self.context.schedule.is_measured(operation.due) {
-            let kind = match operation.action {
-                Action::Load => Kind::Insert,
-                Action::Run(kind) => kind,
-            };
-            self.tally.succeed(kind, self.measured_time(now), now - operation.due);
+            self.tally.succeed(operation.kind, self.measured_time(now), now - operation.due);
         }
     }
 

@@ -40,11 +40,6 @@ pub struct Workload {
 }
 
 impl Workload {
-    fn new(shares: [f64; Kind::ALL.len()], popularity: Popularity) -> Result<Self, String> {
-        let draw = WeightedIndex::new(shares).map_err(|error| error.to_string())?;
-        Ok(Self { shares, draw, popularity })
-    }
-
     pub fn has(&self, kind: Kind) -> bool {
         self.shares[kind as usize] > 0.0
     }
@@ -77,9 +72,9 @@ impl FromStr for Workload {
         for part in ycsb_mix(&name).unwrap_or(&name).split(',') {
             let (kind, share) = part.split_once('=').unwrap_or((part, "1"));
             let kind = Kind::ALL.into_iter().find(|it| it.name() == kind.trim()).ok_or_else(|| {
+                let kinds = Kind::ALL.map(Kind::name).join(", ");
                 format!(
-                    "there is no workload {part:?}: a to f, or shares such as read=90,update=10 of {}",
-                    kinds()
+                    "there is no workload {part:?}: a to f, or shares such as read=90,update=10 of {kinds}"
                 )
             })?;
             let share: f64 = share.trim().parse().map_err(|_| format!("{share:?} is not a share"))?;
@@ -88,12 +83,9 @@ impl FromStr for Workload {
             }
             shares[kind as usize] = share;
         }
-        Self::new(shares, popularity).map_err(|error| format!("shares {text:?}: {error}"))
+        let draw = WeightedIndex::new(shares).map_err(|error| format!("shares {text:?}: {error}"))?;
+        Ok(Self { shares, draw, popularity })
     }
-}
-
-fn kinds() -> String {
-    Kind::ALL.map(Kind::name).join(", ")
 }
 
 impl fmt::Display for Workload {

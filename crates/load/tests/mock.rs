@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_load::{Error, Event, Kind, Load, Loop, Plan, Report, Target, compare, run};
+use cartwheel_load::{Error, Event, Kind, Loop, Plan, Report, Target, compare, run};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{
@@ -122,7 +122,7 @@ fn plan(workload: &str, operations_max: u64) -> Plan {
         records: 50,
         bucket: None,
         bucket_type: None,
-        load: Load::Within(Duration::from_secs(60)),
+        load_time_max: Some(Duration::from_secs(60)),
         clients: 4,
         pipeline: 3,
         threads: 2,

@@ -42,12 +42,8 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
             write!(out, "/buckets/{bucket}/keys/{}?timeout={timeout}{returned}", text(key))?;
         }
         Request::Scan { from, count } => {
-            let to = String::from_utf8_lossy(KEYS_END);
-            write!(
-                out,
-                "/buckets/{bucket}/index/$key/{}/{to}?max_results={count}&timeout={timeout}",
-                text(from)
-            )?;
+            let (from, to) = (text(from), String::from_utf8_lossy(KEYS_END));
+            write!(out, "/buckets/{bucket}/index/$key/{from}/{to}?max_results={count}&timeout={timeout}")?;
         }
     }
     write!(out, " HTTP/1.1\r\nHost: {}\r\n", codec.host)?;
@@ -60,71 +56,42 @@ fn write_head(codec: &Codec, request: &Request, out: &mut BytesMut) -> std::fmt:
     write!(out, "\r\n")
 }
 
-struct ResponseHead {
-    status: u16,
-    context: Option<Bytes>,
-    length: Length,
-}
-
-#[derive(Clone, Copy)]
-enum Length {
-    Known(usize),
-    Chunked,
-}
-
 pub fn decode(request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
-    let Some((bytes, head)) = parse_head(request, incoming)? else { return Ok(None) };
-    let ends = match head.length {
-        Length::Known(length) => Some(bytes + length).filter(|end| *end <= incoming.len()),
-        Length::Chunked => chunks_end(&incoming[bytes..])?.map(|length| bytes + length),
-    };
-    let Some(end) = ends else { return Ok(None) };
-    let response = match head.status {
-        200 | 204 => Response::Done { context: head.context, has_siblings: false },
-        300 => Response::Done { context: head.context, has_siblings: true },
-        404 if !matches!(request, Request::Ping) => Response::Missing,
-        status => Response::Refused(reason(status, &incoming[bytes..end])),
-    };
-    incoming.advance(end);
-    Ok(Some(response))
-}
-
-/// Returns the size of the head in bytes and the head, or `None` if it is not complete yet.
-fn parse_head(request: &Request, incoming: &[u8]) -> Result<Option<(usize, ResponseHead)>, String> {
     let mut fields = [httparse::EMPTY_HEADER; FIELDS_MAX];
-    let mut response = httparse::Response::new(&mut fields);
-    let parsed = response.parse(incoming).map_err(|error| format!("no HTTP: {error}"))?;
-    let httparse::Status::Complete(bytes) = parsed else { return Ok(None) };
+    let mut head = httparse::Response::new(&mut fields);
+    let parsed = head.parse(incoming).map_err(|error| format!("no HTTP: {error}"))?;
+    let httparse::Status::Complete(head_bytes) = parsed else { return Ok(None) };
     let field =
-        |name: &str| response.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value);
-    let status = response.code.unwrap_or(0);
-    let is_chunked = field("transfer-encoding").is_some_and(|it| it.eq_ignore_ascii_case(b"chunked"));
-    let length = match field("content-length") {
-        _ if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) => Length::Known(0),
-        _ if is_chunked => Length::Chunked,
-        Some(length) => {
-            let length = std::str::from_utf8(length).ok().and_then(|it| it.parse().ok());
-            Length::Known(
-                length.filter(|it| *it <= RESPONSE_BYTES_MAX).ok_or("an answer without a sensible length")?,
-            )
-        }
-        None => return Err("an answer that does not say how long it is".to_owned()),
+        |name: &str| head.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| it.value);
+    let (status, rest) = (head.code.unwrap_or(0), &incoming[head_bytes..]);
+    let body_bytes = if matches!(request, Request::Head { .. }) || matches!(status, 204 | 304) {
+        Some(0)
+    } else if field("transfer-encoding").is_some_and(|it| it.eq_ignore_ascii_case(b"chunked")) {
+        chunks_end(rest)?
+    } else {
+        let length = field("content-length").ok_or("an answer that does not say how long it is")?;
+        let length = std::str::from_utf8(length).ok().and_then(|it| it.parse().ok());
+        Some(length.filter(|it| *it <= RESPONSE_BYTES_MAX).ok_or("an answer without a sensible length")?)
     };
+    let Some(body) = body_bytes.and_then(|bytes| rest.get(..bytes)) else { return Ok(None) };
     let context = field("x-riak-vclock").map(Bytes::copy_from_slice);
-    Ok(Some((bytes, ResponseHead { status, context, length })))
+    let response = match status {
+        200 | 204 | 300 => Response::Done { context, has_siblings: status == 300 },
+        404 if !matches!(request, Request::Ping) => Response::Missing,
+        _ => Response::Refused(reason(status, body)),
+    };
+    incoming.advance(head_bytes + body.len());
+    Ok(Some(response))
 }
 
 /// Returns the size of all chunks in bytes, or `None` if they are not complete yet.
 fn chunks_end(body: &[u8]) -> Result<Option<usize>, String> {
     let mut at = 0;
     loop {
-        let size =
-            httparse::parse_chunk_size(&body[at..]).map_err(|_| "a chunk without a size".to_owned())?;
+        let size = httparse::parse_chunk_size(&body[at..]).map_err(|_| "a chunk without a size")?;
         let httparse::Status::Complete((head, size)) = size else { return Ok(None) };
-        let size = usize::try_from(size)
-            .ok()
-            .filter(|it| *it <= RESPONSE_BYTES_MAX)
-            .ok_or("a chunk that is too long")?;
+        let size = usize::try_from(size).ok().filter(|it| *it <= RESPONSE_BYTES_MAX);
+        let size = size.ok_or("a chunk that is too long")?;
         at += head + size + b"\r\n".len();
         if at > body.len() {
             return Ok(None);

@@ -17,11 +17,8 @@ pub fn encode(codec: &Codec, request: &Request, out: &mut BytesMut) {
     let timeout = Some(codec.timeout_ms());
     match request.clone() {
         Request::Ping => frame::put_bare(out, code::PING_REQ),
-        Request::Get { key } => {
-            frame::put(out, &RpbGetReq { bucket, key, bucket_type, timeout, ..Default::default() });
-        }
-        Request::Head { key } => {
-            let head = Some(true);
+        Request::Get { key } | Request::Head { key } => {
+            let head = matches!(request, Request::Head { .. }).then_some(true);
             frame::put(out, &RpbGetReq { bucket, key, bucket_type, timeout, head, ..Default::default() });
         }
         Request::Put { key, value, context, wants_context } => {

@@ -1,5 +1,7 @@
 //! The axes of a chart, and their labels.
 
+use std::convert::identity;
+
 #[derive(Clone, Debug)]
 pub(super) struct Axis {
     scale: fn(f64) -> f64,
@@ -16,26 +18,18 @@ impl Axis {
         let step = [0.2, 0.5, 1.0, 2.0].into_iter().map(|it| it * decade).find(|step| max / step <= 6.0);
         let step = step.unwrap_or(max);
         let ticks = (0..=6).map(|number| f64::from(number) * step).filter(|tick| *tick <= max * 1.05);
-        Self {
-            scale: |value| value,
-            from: 0.0,
-            to: max * 1.05,
-            ticks: ticks.map(|tick| (tick, label(tick))).collect(),
-        }
+        Self { scale: identity, from: 0.0, to: max * 1.05, ticks: ticks.map(labelled).collect() }
     }
 
     /// Creates an axis from the smallest to the largest of `values`. Values that are not above 0 are ignored.
     pub fn logarithmic(values: impl Iterator<Item = f64>) -> Self {
         let values: Vec<_> = values.filter(|value| *value > 0.0).collect();
-        let (from, to) =
-            match values.iter().copied().reduce(f64::min).zip(values.iter().copied().reduce(f64::max)) {
-                Some((from, to)) => (from / 1.2, to * 1.2),
-                None => (0.1, 10.0),
-            };
+        let [min, max] = [f64::min, f64::max].map(|extreme| values.iter().copied().reduce(extreme));
+        let (from, to) = min.zip(max).map_or((0.1, 10.0), |(min, max)| (min / 1.2, max * 1.2));
         let steps: &[f64] = if to / from > 1_000.0 { &[1.0] } else { &[1.0, 2.0, 5.0] };
         let decades = from.log10().floor() as i32..=to.log10().ceil() as i32;
         let ticks = decades.flat_map(|decade| steps.iter().map(move |step| step * 10_f64.powi(decade)));
-        let ticks = ticks.filter(|tick| (from..=to).contains(tick)).map(|tick| (tick, label(tick)));
+        let ticks = ticks.filter(|tick| (from..=to).contains(tick)).map(labelled);
         Self { scale: f64::log10, from, to, ticks: ticks.collect() }
     }
 
@@ -52,13 +46,9 @@ impl Axis {
             (5.0, "99.999 %"),
             (6.0, "99.9999 %"),
         ];
-        let ticks = names.into_iter().filter(|(nines, _)| *nines <= to);
-        Self {
-            scale: |value| value,
-            from: 0.0,
-            to,
-            ticks: ticks.map(|(at, name)| (at, name.to_owned())).collect(),
-        }
+        let ticks =
+            names.into_iter().filter(|(nines, _)| *nines <= to).map(|(at, name)| (at, name.to_owned()));
+        Self { scale: identity, from: 0.0, to, ticks: ticks.collect() }
     }
 
     /// Returns the position of a value, from 0 to 1.
@@ -68,10 +58,10 @@ impl Axis {
     }
 }
 
-fn label(value: f64) -> String {
+fn labelled(value: f64) -> (f64, String) {
     let digits = if value == 0.0 || value >= 1.0 { 1 } else { 1 + (-value.log10()).ceil() as usize };
     let text = format!("{value:.digits$}");
-    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+    (value, text.trim_end_matches('0').trim_end_matches('.').to_owned())
 }
 
 #[cfg(test)]
