@@ -264,12 +264,9 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         campaign.events, campaign.acked_writes
     ));
     let wall = findings.took.as_secs_f64().max(1e-9);
+    let [hours, events, seeds] = [hours, campaign.events as f64, campaign.seeds as f64].map(|it| it / wall);
     print_line(&format!(
-        "speed         {:.1} s of wall time; each second {:.3} simulated hours, {:.0} events, {:.1} seeds",
-        wall,
-        hours / wall,
-        campaign.events as f64 / wall,
-        campaign.seeds as f64 / wall
+        "speed         {wall:.1} s of wall time; each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds"
     ));
     let unreached: Vec<String> = campaign.never_happened().map(Counter::name).collect();
     if !unreached.is_empty() {
@@ -317,10 +314,10 @@ pub fn shard(text: &str) -> Result<Shard, String> {
 /// Parses a range in the form `FROM..TO`, or a number of seeds from 0 on. An empty range is an error.
 pub fn seeds(text: &str) -> Result<Range<u64>, String> {
     let (from, to) = text.split_once("..").unwrap_or(("0", text));
-    let range = from.parse().ok().zip(to.parse().ok()).map(|(from, to)| from..to);
-    range.filter(|range: &Range<u64>| !range.is_empty()).ok_or_else(|| {
-        "allowed: FROM..TO with FROM below TO, such as 0..1000, or how many, such as 200".into()
-    })
+    match (from.parse(), to.parse()) {
+        (Ok(from), Ok(to)) if from < to => Ok(from..to),
+        _ => Err("allowed: FROM..TO with FROM below TO, such as 0..1000, or how many, such as 200".into()),
+    }
 }
 
 #[cfg(test)]

@@ -47,10 +47,8 @@ pub fn load_all(directory: &Path) -> Result<Vec<Scenario>, String> {
         }
         entries => entries.map_err(error_message)?,
     };
-    let mut files = Vec::new();
-    for entry in entries {
-        files.push(entry.map_err(error_message)?.path());
-    }
+    let files = entries.map(|entry| entry.map(|entry| entry.path()).map_err(error_message));
+    let mut files = files.collect::<Result<Vec<_>, _>>()?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "toml"));
     files.sort();
     files.iter().map(|file| load(file)).collect()

@@ -32,9 +32,8 @@ impl fmt::Display for Table {
         let width =
             |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
         let is_number = |column: usize| {
-            let cells = self.rows[1..].iter().map(|row| row[column].as_str());
-            !self.is_empty()
-                && cells.clone().all(|cell| cell.is_empty() || cell.starts_with(|c: char| c.is_ascii_digit()))
+            let mut cells = self.rows[1..].iter().map(|row| row[column].chars().next());
+            !self.is_empty() && cells.all(|first| first.is_none_or(|first| first.is_ascii_digit()))
         };
         let columns_format: Vec<(usize, bool)> =
             (0..self.rows[0].len()).map(|column| (width(column), is_number(column))).collect();

@@ -24,14 +24,12 @@ impl Authority {
     /// Creates an authority in `dir`, and returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
-        let mut params = CertificateParams::default();
         // The id distinguishes this authority from others, which could otherwise have the same name.
         let id: String =
             key.public_key_raw().iter().rev().take(4).map(|byte| format!("{byte:02x}")).collect();
-        params.distinguished_name = distinguished_name(&format!("Cartwheel authority {id}"));
+        let mut params = new_params(&format!("Cartwheel authority {id}"), days);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        set_validity(&mut params, days);
         let certificate = params.self_signed(&key).map_err(|error| error.to_string())?;
         write_pair(dir, FILE_NAME, &certificate.pem(), &key.serialize_pem())
     }
@@ -57,8 +55,7 @@ impl Authority {
         if name.is_empty() || name == FILE_NAME || name.contains(['/', '\\', '\0']) {
             return Err(format!("{name:?} cannot be the name of a file beside {FILE_NAME}.pem"));
         }
-        let mut params = CertificateParams::default();
-        params.distinguished_name = distinguished_name(name);
+        let mut params = new_params(name, days);
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         if let Some(hosts) = hosts {
             params.subject_alt_names = alternatives(name, hosts)?;
@@ -68,22 +65,19 @@ impl Authority {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
-        set_validity(&mut params, days);
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
         let certificate = params.signed_by(&key, &self.0).map_err(|error| error.to_string())?;
         write_pair(dir, name, &certificate.pem(), &key.serialize_pem())
     }
 }
 
-fn distinguished_name(name: &str) -> DistinguishedName {
-    let mut distinguished_name = DistinguishedName::new();
-    distinguished_name.push(DnType::CommonName, name);
-    distinguished_name
-}
-
-fn set_validity(params: &mut CertificateParams, days: u32) {
+fn new_params(common_name: &str, days: u32) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
     let now = SystemTime::now();
     (params.not_before, params.not_after) = ((now - CLOCK_SKEW_MAX).into(), (now + days * DAY).into());
+    params
 }
 
 fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
@@ -97,11 +91,7 @@ fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
         Err(_) if cartwheel_node::is_provable(host) => dns(host),
         Err(_) => Err(format!("--host {host:?}: neither a name nor an address")),
     };
-    let mut alternatives = vec![dns(name)?];
-    for host in hosts.iter().filter(|host| *host != name) {
-        alternatives.push(alternative(host)?);
-    }
-    Ok(alternatives)
+    std::iter::once(dns(name)).chain(hosts.iter().filter(|host| *host != name).map(alternative)).collect()
 }
 
 fn dns(name: &str) -> Result<SanType, String> {
@@ -124,10 +114,9 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
 }
 
 fn write(path: &Path, text: &str, mode: u32) -> Result<(), String> {
-    let io_error = |error: std::io::Error| format!("{}: {error}", path.display());
-    let mut file: File =
-        File::options().write(true).create_new(true).mode(mode).open(path).map_err(io_error)?;
-    file.write_all(text.as_bytes()).map_err(io_error)
+    let file = File::options().write(true).create_new(true).mode(mode).open(path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| format!("{}: {error}", path.display()))
 }
 
 fn read(path: &Path) -> Result<String, String> {
