@@ -63,12 +63,7 @@ impl ClientTasks {
 
     pub fn start(&self) -> JoinSet<()> {
         let count = self.state().clients.clients();
-        let mut tasks = JoinSet::new();
-        for client in 0..count {
-            let this = self.clone();
-            tasks.spawn(async move { this.run_client(client).await });
-        }
-        tasks
+        (0..count).map(|client| self.clone().run_client(client)).collect()
     }
 
     fn now_ns(&self) -> u64 {

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cartwheel_node::Report as Status;
-use tokio::task::AbortHandle;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::http;
@@ -24,18 +24,15 @@ pub struct CounterCollector(Arc<Mutex<BTreeMap<BootId, BTreeMap<String, u64>>>>)
 
 impl CounterCollector {
     /// Reads the counters of all `nodes` in the background, until the returned tasks are aborted.
-    pub fn start(&self, nodes: impl Iterator<Item = SocketAddr>) -> Vec<AbortHandle> {
-        let start_task = |node| {
-            let collector = self.clone();
-            let read_periodically = async move {
-                loop {
-                    collector.read(node).await;
-                    sleep(READ_INTERVAL).await;
-                }
-            };
-            tokio::spawn(read_periodically).abort_handle()
-        };
-        nodes.map(start_task).collect()
+    pub fn start(&self, nodes: impl Iterator<Item = SocketAddr>) -> JoinSet<()> {
+        nodes.map(|node| self.clone().read_periodically(node)).collect()
+    }
+
+    async fn read_periodically(self, node: SocketAddr) {
+        loop {
+            self.read(node).await;
+            sleep(READ_INTERVAL).await;
+        }
     }
 
     pub async fn read(&self, node: SocketAddr) {

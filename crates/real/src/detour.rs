@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_tun::Tun;
 
 use crate::link_faults::{Link, LinkFault, LinkFaults};
+use crate::network::{DETOUR_HARDWARE, NET, hardware};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct PacketDelay {
@@ -59,12 +60,6 @@ pub struct Detour {
     pub tap: Tun,
     pub faults: LinkFaults,
     pub random: Stream,
-    /// The first three bytes of the nodes' IP addresses.
-    pub net: [u8; 3],
-    /// The hardware address for packets that go through this process.
-    pub own: [u8; 6],
-    /// A function that returns the hardware address of a node.
-    pub hardware: fn(u32) -> [u8; 6],
 }
 
 const FRAME_BYTES_MAX: usize = 2048;
@@ -88,7 +83,7 @@ impl Detour {
                 }
                 length = self.tap.recv(&mut frame) => {
                     let frame = &frame[..length?];
-                    let Some(link) = link_of(frame, self.net) else { continue };
+                    let Some(link) = link_of(frame, NET) else { continue };
                     let faults = self.faults.of(link);
                     let Some(PacketDelay { delay, can_be_overtaken }) = packet_delay(&faults, || self.random.unit()) else { continue };
                     let mut at = Instant::now() + delay;
@@ -99,21 +94,18 @@ impl Detour {
                     }
                     if delayed.len() < DELAYED_FRAMES_MAX {
                         number += 1;
-                        delayed.insert((at, number), self.readdress(frame, link.1));
+                        delayed.insert((at, number), readdress(frame, link.1));
                     }
                 }
             }
         }
     }
+}
 
-    /// Addresses a frame to its real receiver. The address of the sender is replaced by [`Detour::own`], so that the
-    /// bridge does not expect the sender behind this device.
-    fn readdress(&self, frame: &[u8], to: u32) -> Vec<u8> {
-        let mut frame = frame.to_vec();
-        frame[..6].copy_from_slice(&(self.hardware)(to));
-        frame[6..12].copy_from_slice(&self.own);
-        frame
-    }
+/// Addresses a frame to its real receiver. The address of the sender is replaced by [`DETOUR_HARDWARE`], so that the
+/// bridge does not expect the sender behind this device.
+fn readdress(frame: &[u8], to: u32) -> Vec<u8> {
+    [&hardware(to), &DETOUR_HARDWARE, &frame[12..]].concat()
 }
 
 #[cfg(test)]

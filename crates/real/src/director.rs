@@ -10,18 +10,16 @@ use cartwheel_sim::scenario::{Fault, Span};
 use cartwheel_sim::streams::{Component, Streams};
 use cartwheel_sim::workload::Clients;
 use tokio::sync::watch;
-use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
+use crate::PlayError;
 use crate::clients::ClientTasks;
 use crate::counter_collector::CounterCollector;
-use crate::finish::RunContext;
 use crate::link_faults::{Link, LinkFault};
 use crate::node::Node;
 use crate::operator::{Change, Operator};
 use crate::report::{FaultLog, Report};
 use crate::test_cluster::TestCluster;
-use crate::{PlayError, finish};
 
 const CHECK_INTERVAL_NS: u64 = 200_000_000;
 const OPERATOR_INTERVAL_NS: u64 = 500_000_000;
@@ -39,20 +37,21 @@ enum Action {
 }
 
 pub struct Director<'a> {
-    scenario: &'a Scenario,
-    test_cluster: TestCluster,
+    pub scenario: &'a Scenario,
+    pub test_cluster: TestCluster,
     nemesis: Option<Nemesis>,
-    client_tasks: ClientTasks,
+    pub client_tasks: ClientTasks,
     close: watch::Sender<bool>,
-    operator: Operator,
+    pub operator: Operator,
     /// The scheduled actions, by their time in nanoseconds since the start, and by a sequence number.
     schedule: BTreeMap<(u64, u64), Action>,
     actions_scheduled: u64,
     started_at: Instant,
     now_ns: u64,
-    fault_log: FaultLog,
-    seed: u64,
-    progress: &'a dyn Fn(&str),
+    pub fault_log: FaultLog,
+    pub counters: CounterCollector,
+    pub seed: u64,
+    pub progress: &'a dyn Fn(&str),
 }
 
 impl<'a> Director<'a> {
@@ -78,6 +77,7 @@ impl<'a> Director<'a> {
             started_at: Instant::now(),
             now_ns: 0,
             fault_log: FaultLog::default(),
+            counters: CounterCollector::default(),
             test_cluster,
             seed,
             progress,
@@ -85,8 +85,7 @@ impl<'a> Director<'a> {
     }
 
     pub async fn run(mut self) -> Result<Report, PlayError> {
-        let counters = CounterCollector::default();
-        let collectors = counters.start(self.test_cluster.nodes.iter().map(|node| node.http));
+        let mut collectors = self.counters.start(self.test_cluster.nodes.iter().map(|node| node.http));
         let mut running_clients = self.client_tasks.start();
         for fault in &self.scenario.fault {
             self.schedule_at(fault.at().ns(), Action::InjectFault(Box::new(fault.clone())));
@@ -99,25 +98,20 @@ impl<'a> Director<'a> {
         self.schedule_at(0, Action::RunOperator);
         self.apply_packet_loss()?;
         let duration_ns = self.scenario.duration.ns();
-        while let Some((&(at, _), _)) = self.schedule.first_key_value() {
-            if at >= duration_ns {
-                break;
-            }
+        while let Some(((at, _), action)) = self.schedule.pop_first()
+            && at < duration_ns
+        {
             sleep_until(self.started_at + Duration::from_nanos(at)).await;
             self.now_ns = u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX);
-            if let Some((_, action)) = self.schedule.pop_first() {
-                self.run_action(action).await?;
-            }
+            self.run_action(action).await?;
         }
         sleep_until(self.started_at + self.scenario.duration.duration()).await;
         (self.progress)("faults cease, clients go");
         self.close.send_replace(true);
         self.end_all_faults().await?;
         while running_clients.join_next().await.is_some() {}
-        collectors.iter().for_each(AbortHandle::abort);
-        let Self { scenario, test_cluster, client_tasks, operator, fault_log, seed, progress, .. } = self;
-        let context = RunContext { scenario, seed, fault_log, counters };
-        finish::finish(context, test_cluster, &client_tasks, operator, progress).await
+        collectors.abort_all();
+        self.finish().await
     }
 
     fn schedule_at(&mut self, ns: u64, action: Action) {
@@ -134,18 +128,17 @@ impl<'a> Director<'a> {
         match action {
             Action::InjectFault(fault) => self.inject(&fault).await?,
             Action::InjectRandomFault => self.inject_random_fault().await?,
-            Action::Start { node, starts } => {
-                if cluster.is_in_use[node] && cluster.nodes[node].starts == starts {
-                    cluster.start_node(node)?;
-                }
-            }
+            // The node was started again in the meantime.
+            Action::Start { node, starts } | Action::Resume { node, starts }
+                if cluster.nodes[node].starts != starts => {}
+            Action::Start { node, .. } if cluster.is_in_use[node] => cluster.start_node(node)?,
+            Action::Start { .. } => {}
+            Action::Resume { node, .. } => cluster.nodes[node].resume(),
             Action::EndLinkFault(links, link_fault) => {
-                cluster.network.remove_fault(&links, link_fault).map_err(machine_error("mending links"))?;
-            }
-            Action::Resume { node, starts } => {
-                if cluster.nodes[node].starts == starts {
-                    cluster.nodes[node].resume();
-                }
+                cluster
+                    .network
+                    .remove_fault(&links, link_fault)
+                    .map_err(PlayError::machine("mending links"))?;
             }
             Action::FreeDisk { node } => cluster.nodes[node].free_disk(),
             Action::CheckNodes => {
@@ -206,15 +199,15 @@ impl<'a> Director<'a> {
         let (can_cut, can_detour) = (network.can_cut(), network.can_detour());
         Ok(match fault {
             Fault::Crash { lasts, node, .. } | Fault::Kill { lasts, node, .. } => {
-                self.crash(index(*node), *lasts).await
+                self.crash(*node, *lasts).await
             }
             Fault::Restart { lasts, node, .. } => {
                 let was_up = self.node(*node).stop().await;
-                self.schedule_start(index(*node), *lasts, was_up)
+                self.schedule_start(*node, *lasts, was_up)
             }
             Fault::WipeDisk { lasts, node, .. } => {
-                let result = self.crash(index(*node), *lasts).await;
-                self.node(*node).delete_data().map_err(machine_error("wiping a disk"))?;
+                let result = self.crash(*node, *lasts).await;
+                self.node(*node).delete_data().map_err(PlayError::machine("wiping a disk"))?;
                 result
             }
             Fault::RestoreDisk { lasts, node, .. } => self.restore_disk(*node, *lasts).await?,
@@ -224,15 +217,15 @@ impl<'a> Director<'a> {
             }
             Fault::RollingRestart { lasts, every, .. } => self.restart_in_turn(*lasts, *every),
             Fault::Pause { lasts, node, .. } | Fault::Suspend { lasts, node, .. } => {
-                self.pause_node(index(*node), *lasts)
+                self.pause_node(*node, *lasts)
             }
             Fault::DiskFull { lasts, node, .. } if self.node(*node).machine.small_disk => {
-                self.node(*node).fill_disk().map_err(machine_error("filling a disk"))?;
+                self.node(*node).fill_disk().map_err(PlayError::machine("filling a disk"))?;
                 self.schedule_after(*lasts, Action::FreeDisk { node: index(*node) });
                 InjectionResult::Injected
             }
             Fault::ClockJump { node, by_ms, .. } if self.node(*node).machine.clock_ms.is_some() => {
-                self.node(*node).jump_clock(*by_ms).map_err(machine_error("setting a clock"))?;
+                self.node(*node).jump_clock(*by_ms).map_err(PlayError::machine("setting a clock"))?;
                 InjectionResult::Injected
             }
             Fault::Flapping { lasts, side, every, .. } if can_cut => {
@@ -251,13 +244,13 @@ impl<'a> Director<'a> {
     }
 
     async fn restore_disk(&mut self, node: u32, lasts: Span) -> Result<InjectionResult, PlayError> {
-        let result = self.crash(index(node), lasts).await;
+        let result = self.crash(node, lasts).await;
         let node = self.node(node);
-        if node.restore_backup().map_err(machine_error("putting a disk back"))? {
+        if node.restore_backup().map_err(PlayError::machine("putting a disk back"))? {
             return Ok(result);
         }
         // Make a copy now, so that the next fault of this kind has one to restore.
-        node.back_up().map_err(machine_error("copying a disk"))?;
+        node.back_up().map_err(PlayError::machine("copying a disk"))?;
         Ok(InjectionResult::Skipped("there was no copy of the disk yet"))
     }
 
@@ -270,12 +263,12 @@ impl<'a> Director<'a> {
         InjectionResult::Injected
     }
 
-    fn pause_node(&mut self, node: usize, lasts: Span) -> InjectionResult {
-        if !self.test_cluster.nodes[node].pause() {
+    fn pause_node(&mut self, node: u32, lasts: Span) -> InjectionResult {
+        if !self.node(node).pause() {
             return InjectionResult::NoTarget;
         }
-        let starts = self.test_cluster.nodes[node].starts;
-        self.schedule_after(lasts, Action::Resume { node, starts });
+        let starts = self.node(node).starts;
+        self.schedule_after(lasts, Action::Resume { node: index(node), starts });
         InjectionResult::Injected
     }
 
@@ -283,17 +276,17 @@ impl<'a> Director<'a> {
         &mut self.test_cluster.nodes[index(number)]
     }
 
-    async fn crash(&mut self, node: usize, lasts: Span) -> InjectionResult {
-        let was_up = self.test_cluster.nodes[node].kill().await;
+    async fn crash(&mut self, node: u32, lasts: Span) -> InjectionResult {
+        let was_up = self.node(node).kill().await;
         self.schedule_start(node, lasts, was_up)
     }
 
-    fn schedule_start(&mut self, node: usize, lasts: Span, was_up: bool) -> InjectionResult {
+    fn schedule_start(&mut self, node: u32, lasts: Span, was_up: bool) -> InjectionResult {
         if !was_up {
             return InjectionResult::NoTarget;
         }
-        let starts = self.test_cluster.nodes[node].starts;
-        self.schedule_after(lasts, Action::Start { node, starts });
+        let starts = self.node(node).starts;
+        self.schedule_after(lasts, Action::Start { node: index(node), starts });
         InjectionResult::Injected
     }
 
@@ -322,7 +315,7 @@ impl<'a> Director<'a> {
     }
 
     fn add_link_fault(&mut self, links: &[Link], link_fault: LinkFault) -> Result<(), PlayError> {
-        self.test_cluster.network.add_fault(links, link_fault).map_err(machine_error("troubling links"))
+        self.test_cluster.network.add_fault(links, link_fault).map_err(PlayError::machine("troubling links"))
     }
 
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
@@ -358,10 +351,8 @@ impl<'a> Director<'a> {
     /// the scenario, which start at 1. The numbers in the result start at 0.
     fn links(&self, filter: impl Fn(u32, u32) -> bool) -> Vec<Link> {
         let nodes = self.test_cluster.nodes.len() as u32;
-        (0..nodes)
-            .flat_map(|from| (0..nodes).map(move |to| (from, to)))
-            .filter(|(from, to)| from != to && filter(from + 1, to + 1))
-            .collect()
+        let all = (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to)));
+        all.filter(|(from, to)| from != to && filter(from + 1, to + 1)).collect()
     }
 
     async fn change_members(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
@@ -402,7 +393,7 @@ impl<'a> Director<'a> {
 
     async fn end_all_faults(&mut self) -> Result<(), PlayError> {
         let cluster = &mut self.test_cluster;
-        cluster.network.clear_faults().map_err(machine_error("mending links"))?;
+        cluster.network.clear_faults().map_err(PlayError::machine("mending links"))?;
         for number in 0..cluster.nodes.len() {
             cluster.nodes[number].free_disk();
             cluster.nodes[number].resume();
@@ -453,8 +444,4 @@ fn skip_reason(fault: &Fault) -> &'static str {
         Fault::DiskFull { .. } => "its disk is not a small one of its own, which takes root",
         _ => "the disk is the machine's own",
     }
-}
-
-fn machine_error(what: &'static str) -> impl FnOnce(std::io::Error) -> PlayError {
-    PlayError::machine(what)
 }

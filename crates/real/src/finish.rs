@@ -5,13 +5,12 @@ use std::time::Duration;
 
 use cartwheel_check::{Copies, Copy, Explanations, History, Verdict, check_history};
 use cartwheel_node::{ClusterReport, PartitionReport, Report as Status};
-use cartwheel_sim::Scenario;
 use tokio::time::{Instant, sleep};
 
 use crate::clients::ClientTasks;
-use crate::counter_collector::CounterCollector;
+use crate::director::Director;
 use crate::operator::Operator;
-use crate::report::{FaultLog, Report};
+use crate::report::Report;
 use crate::test_cluster::TestCluster;
 use crate::{PlayError, http};
 
@@ -22,68 +21,58 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of consecutive checks without a change after which the cluster has finished its work.
 const UNCHANGED_CHECKS: u32 = 4;
 
-pub struct RunContext<'a> {
-    pub scenario: &'a Scenario,
-    pub seed: u64,
-    pub fault_log: FaultLog,
-    pub counters: CounterCollector,
-}
-
-pub async fn finish(
-    context: RunContext<'_>,
-    mut test_cluster: TestCluster,
-    client_tasks: &ClientTasks,
-    mut operator: Operator,
-    progress: &dyn Fn(&str),
-) -> Result<Report, PlayError> {
-    let duration = client_tasks.elapsed();
-    let started_at = Instant::now();
-    let timeout = context.scenario.settle.duration().max(SETTLE_MIN);
-    let (mut unchanged_checks, mut last_repairs) = (0, Repairs::new());
-    let unsettled = loop {
-        operator.run_next(&test_cluster).await;
-        let why = match check_settled(&test_cluster, &operator).await {
-            Ok(repairs) if repairs == last_repairs => {
-                unchanged_checks += 1;
-                format!("nothing has changed in {unchanged_checks} looks")
+impl Director<'_> {
+    pub async fn finish(mut self) -> Result<Report, PlayError> {
+        let Self { scenario, counters, progress, test_cluster, client_tasks, operator, .. } = &mut self;
+        let duration = client_tasks.elapsed();
+        let started_at = Instant::now();
+        let timeout = scenario.settle.duration().max(SETTLE_MIN);
+        let (mut unchanged_checks, mut last_repairs) = (0, Repairs::new());
+        let unsettled = loop {
+            operator.run_next(test_cluster).await;
+            let why = match check_settled(test_cluster, operator).await {
+                Ok(repairs) if repairs == last_repairs => {
+                    unchanged_checks += 1;
+                    format!("nothing has changed in {unchanged_checks} looks")
+                }
+                Ok(repairs) => {
+                    (unchanged_checks, last_repairs) = (0, repairs);
+                    "nodes still find keys that differ".to_owned()
+                }
+                Err(why) => {
+                    unchanged_checks = 0;
+                    why
+                }
+            };
+            if unchanged_checks >= UNCHANGED_CHECKS {
+                break None;
             }
-            Ok(repairs) => {
-                (unchanged_checks, last_repairs) = (0, repairs);
-                "nodes still find keys that differ".to_owned()
+            if started_at.elapsed() > timeout {
+                break Some(why);
             }
-            Err(why) => {
-                unchanged_checks = 0;
-                why
+            for node in &mut test_cluster.nodes {
+                if let Some(status) = node.take_exit_status() {
+                    return Err(node.failure(format!("ended with {status} after all faults had ceased")));
+                }
             }
+            sleep(CHECK_INTERVAL).await;
         };
-        if unchanged_checks >= UNCHANGED_CHECKS {
-            break None;
+        let end = if unsettled.is_none() { "came to rest" } else { "did not come to rest" };
+        progress(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
+        let keys = client_tasks.state().clients.keys().to_vec();
+        let copies = match &unsettled {
+            None => Some(read_all_keys(test_cluster, &keys, client_tasks).await?),
+            Some(_) => None,
+        };
+        for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
+            counters.read(node.http).await;
         }
-        if started_at.elapsed() > timeout {
-            break Some(why);
-        }
-        for node in &mut test_cluster.nodes {
-            if let Some(status) = node.take_exit_status() {
-                return Err(node.failure(format!("ended with {status} after all faults had ceased")));
-            }
-        }
-        sleep(CHECK_INTERVAL).await;
-    };
-    let end = if unsettled.is_none() { "came to rest" } else { "did not come to rest" };
-    progress(&format!("{end} in {:.1} s", started_at.elapsed().as_secs_f64()));
-    let keys = client_tasks.state().clients.keys().to_vec();
-    let copies = match &unsettled {
-        None => Some(read_all_keys(&test_cluster, &keys, client_tasks).await?),
-        Some(_) => None,
-    };
-    for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
-        context.counters.read(node.http).await;
+        let state = self.client_tasks.state();
+        let may_return = |write| state.was_applied_twice(write);
+        let explanations = Explanations { cause: &|_| None, may_return: &may_return };
+        let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
+        Ok(Report::new(&self, [duration, started_at.elapsed()], &state, unsettled, verdict))
     }
-    let state = client_tasks.state();
-    let may_return = |write| state.was_applied_twice(write);
-    let explanations = Explanations { cause: &|_| None, may_return: &may_return };
-    let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
-    Ok(Report::new(context, [duration, started_at.elapsed()], &state, unsettled, verdict))
 }
 
 /// Checks what the nodes store. If it was not read, nobody knows whether a write is lost, so the verdict names none.
@@ -119,19 +108,17 @@ async fn check_settled(test_cluster: &TestCluster, operator: &Operator) -> Resul
         let partitions: Vec<PartitionReport> =
             http::get_json(node.http, "/cartwheel/partitions").await.map_err(failed)?;
         for partition in partitions {
-            roots_by_partition
-                .entry(partition.partition)
-                .or_default()
-                .insert(node.name.clone(), partition.root);
+            let roots = roots_by_partition.entry(partition.partition).or_default();
+            roots.insert(node.name.clone(), partition.root);
         }
     }
     check_homes(&cluster, &roots_by_partition)?;
     Ok(repairs)
 }
 
-fn is_idle(status: &Status, is_member: bool) -> Result<(), String> {
+fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
     let keys: u64 = status.hints.iter().map(|hint| hint.keys).sum();
-    for (what, is_true) in [
+    let conditions = [
         ("does not take requests", status.serves || !is_member),
         ("members or ring still change", status.membership_idle),
         ("has hints to deliver", status.hints_idle && keys == 0),
@@ -140,12 +127,8 @@ fn is_idle(status: &Status, is_member: bool) -> Result<(), String> {
         ("hands records over", status.handoff_open == 0),
         ("suspects others", status.suspected.is_empty()),
         ("holds others to be down", status.down.is_empty()),
-    ] {
-        if !is_true {
-            return Err(what.to_owned());
-        }
-    }
-    Ok(())
+    ];
+    conditions.into_iter().find(|(_, holds)| !holds).map_or(Ok(()), |(what, _)| Err(what))
 }
 
 /// Checks that all homes of each partition store the same data, and that no other node stores any of it.

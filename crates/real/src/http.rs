@@ -181,7 +181,7 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
 }
 
 fn tag(headers: &HeaderMap) -> String {
-    let tag = headers.get(ETAG).map(|tag| String::from_utf8_lossy(tag.as_bytes()).into_owned());
+    let tag = headers.get(ETAG).map(|tag| String::from_utf8_lossy(tag.as_bytes()));
     tag.unwrap_or_default().trim_matches('"').to_owned()
 }
 

@@ -27,9 +27,9 @@ const PORTS: std::ops::Range<u16> = 14_000..18_000;
 const UNUSED_HARDWARE: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
 /// The hardware address for packets that go through this process. It is reachable through the TAP device, which itself
 /// has the address of the bridge.
-const DETOUR_HARDWARE: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
+pub const DETOUR_HARDWARE: [u8; 6] = [0x02, 0x77, 0xfe, 0, 0, 0];
 /// The first three bytes of the nodes' IP addresses.
-const NET: [u8; 3] = [10, 77, 0];
+pub const NET: [u8; 3] = [10, 77, 0];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NetworkKind {
@@ -93,7 +93,7 @@ impl Network {
     }
 
     pub fn namespace(&self, node: u32) -> Option<String> {
-        (self.kind == NetworkKind::Namespaces).then(|| namespace(&format!("n{}", node + 1)))
+        (self.kind == NetworkKind::Namespaces).then(|| node_namespace(node))
     }
 
     pub fn can_cut(&self) -> bool {
@@ -116,8 +116,7 @@ impl Network {
         let name = tap.name();
         let up = format!("link set {name} master br0\nlink set {name} up\n");
         ip(Some(&namespace("hub")), &up).map_err(PlayError::machine("opening a detour"))?;
-        let faults = self.faults.clone();
-        let detour = crate::detour::Detour { tap, faults, random, net: NET, own: DETOUR_HARDWARE, hardware };
+        let detour = crate::detour::Detour { tap, faults: self.faults.clone(), random };
         self.detour = Some(tokio::spawn(detour.forward_frames()).abort_handle());
         Ok(())
     }
@@ -161,7 +160,7 @@ impl Network {
     fn create_namespaces(&self) -> io::Result<()> {
         delete_stale_namespaces();
         let hub = namespace("hub");
-        let nodes = || (0..self.nodes).map(|node| (node, namespace(&format!("n{}", node + 1))));
+        let nodes = || (0..self.nodes).map(|node| (node, node_namespace(node)));
         let mut all = format!("netns add {hub}\n");
         for (node, name) in nodes() {
             all += &format!(
@@ -194,10 +193,9 @@ impl Drop for Network {
     fn drop(&mut self) {
         self.detour.take().inspect(AbortHandle::abort);
         if self.kind == NetworkKind::Namespaces {
-            let names = (0..self.nodes).map(|node| format!("n{}", node + 1)).chain(["hub".to_owned()]);
-            for name in names {
+            for name in (0..self.nodes).map(node_namespace).chain([namespace("hub")]) {
                 // If the namespace was never created, this fails, which does not matter.
-                _ = ip(None, &format!("netns del {}\n", namespace(&name)));
+                _ = ip(None, &format!("netns del {name}\n"));
             }
         }
     }
@@ -232,6 +230,10 @@ fn namespace(name: &str) -> String {
     format!("cw-{}-{name}", std::process::id())
 }
 
+fn node_namespace(node: u32) -> String {
+    namespace(&format!("n{}", node + 1))
+}
+
 fn address(node: u32) -> Ipv4Addr {
     ip_address(node as u8 + 1)
 }
@@ -241,7 +243,7 @@ fn ip_address(last: u8) -> Ipv4Addr {
     Ipv4Addr::new(a, b, c, last)
 }
 
-fn hardware(node: u32) -> [u8; 6] {
+pub fn hardware(node: u32) -> [u8; 6] {
     [0x02, 0x77, 0, 0, 0, node as u8 + 1]
 }
 
@@ -260,7 +262,7 @@ fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Res
         *by_sender.entry(*from).or_default() += &neighbour(*to, hardware(*link));
     }
     for (from, commands) in by_sender {
-        ip(Some(&namespace(&format!("n{}", from + 1))), &commands)?;
+        ip(Some(&node_namespace(from)), &commands)?;
     }
     Ok(())
 }

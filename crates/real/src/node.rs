@@ -205,11 +205,9 @@ impl Node {
         loop {
             match filler.write(&chunk) {
                 Ok(_) => {}
-                Err(error) if error.kind() == io::ErrorKind::StorageFull && chunk.len() > 1 => {
-                    chunk.truncate(chunk.len() / 16);
-                }
-                Err(error) if error.kind() == io::ErrorKind::StorageFull => return Ok(()),
-                Err(error) => return Err(error),
+                Err(error) if error.kind() != io::ErrorKind::StorageFull => return Err(error),
+                Err(_) if chunk.len() > 1 => chunk.truncate(chunk.len() / 16),
+                Err(_) => return Ok(()),
             }
         }
     }

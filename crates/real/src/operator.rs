@@ -15,15 +15,14 @@ pub enum Change {
 }
 
 impl Change {
-    fn words(&self) -> Vec<String> {
-        let words: Vec<&str> = match self {
+    fn words(&self) -> Vec<&str> {
+        match self {
             Self::Join(node) => vec!["join", node],
             Self::Leave(node) => vec!["leave", node],
             Self::Replace { node, with, dead: false } => vec!["replace", node, with],
             Self::Replace { node, with, dead: true } => vec!["replace", node, with, "--dead"],
             Self::Remove(node) => vec!["remove", node],
-        };
-        words.into_iter().map(str::to_owned).collect()
+        }
     }
 }
 
@@ -42,22 +41,22 @@ impl Operator {
             return;
         }
         let url = format!("http://{}", test_cluster.nodes[number].http);
-        let mut result = cartwheel(test_cluster, change.words(), &url).await;
+        let mut result = cartwheel(test_cluster, &change.words(), &url).await;
         if result.is_ok() {
-            result = cartwheel(test_cluster, vec!["commit".to_owned()], &url).await;
+            result = cartwheel(test_cluster, &["commit"], &url).await;
         }
         match result {
             Ok(()) => drop(self.pending.remove(0)),
             Err(why) => {
                 self.last_error = why;
                 // Discard the staged change that cannot be committed, so that it does not block the next attempt.
-                _ = cartwheel(test_cluster, vec!["clear".to_owned()], &url).await;
+                _ = cartwheel(test_cluster, &["clear"], &url).await;
             }
         }
     }
 }
 
-async fn cartwheel(test_cluster: &TestCluster, words: Vec<String>, url: &str) -> Result<(), String> {
+async fn cartwheel(test_cluster: &TestCluster, words: &[&str], url: &str) -> Result<(), String> {
     let mut command = Command::new(&test_cluster.binary);
     command.arg("cluster").args(words).args(["--node", url]).stdin(Stdio::null());
     let Output { status, stderr, .. } = command.output().await.map_err(|error| error.to_string())?;

@@ -10,7 +10,7 @@ use cartwheel_sim::report::Requests;
 use serde::Serialize;
 
 use crate::clients::State;
-use crate::finish::RunContext;
+use crate::director::Director;
 
 #[derive(Debug, Default)]
 pub struct FaultLog {
@@ -61,32 +61,32 @@ pub struct Report {
 
 impl Report {
     pub(crate) fn new(
-        context: RunContext<'_>,
+        director: &Director<'_>,
         [duration, settle_time]: [Duration; 2],
         clients: &State,
         unsettled: Option<String>,
         verdict: Verdict,
     ) -> Self {
-        let RunContext { scenario, seed, fault_log, counters: collector } = context;
+        let Director { scenario, fault_log, .. } = director;
         let (odd, clients) = (clients.unexpected.clone(), &clients.clients);
-        let counters = collector.counters();
-        let unmet = find_unmet(scenario, &fault_log, &counters);
+        let counters = director.counters.counters();
+        let unmet = find_unmet(scenario, fault_log, &counters);
         let (gets, puts) = clients.requests();
         let attempted = (gets.attempted + puts.attempted).max(1) as f64;
         let availability = (gets.succeeded + puts.succeeded) as f64 / attempted;
         let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
         Self {
             scenario: scenario.name.clone(),
-            seed,
+            seed: director.seed,
             nodes: scenario.cluster.nodes,
             lasted_ms: ms(duration),
             rested_ms: ms(settle_time),
-            faults: fault_log.faults,
-            left_out: fault_log.left_out,
+            faults: fault_log.faults.clone(),
+            left_out: fault_log.left_out.clone(),
             gets,
             puts,
             counters,
-            ended: fault_log.unexpected_exits,
+            ended: fault_log.unexpected_exits.clone(),
             unsettled,
             odd,
             unmet,
@@ -140,14 +140,11 @@ fn find_unmet(scenario: &Scenario, fault_log: &FaultLog, counters: &BTreeMap<Str
         let fault = FAULTS.iter().find(|(counted, _)| *counted == name).map(|(_, fault)| *fault);
         // A skipped fault cannot happen often enough. The report lists it anyway.
         let count = match fault {
-            Some(fault) if fault_log.left_out.contains_key(fault) => continue,
-            Some(fault) => fault_log.faults.get(fault).copied().unwrap_or(0),
-            None => match counters.get(&name) {
-                Some(count) => *count,
-                None => continue,
-            },
+            Some(fault) if fault_log.left_out.contains_key(fault) => None,
+            Some(fault) => fault_log.faults.get(fault).or(Some(&0)),
+            None => counters.get(&name),
         };
-        if count < *wanted {
+        if let Some(count) = count.filter(|count| *count < wanted) {
             unmet.push(format!("{name} {count}, wanted at least {wanted}"));
         }
     }
@@ -189,23 +186,16 @@ impl fmt::Display for Report {
             writeln!(f, "{name:13} {succeeded} of {attempted} succeeded")?;
         }
         writeln!(f, "availability  {:.3} %", 100.0 * self.availability)?;
-        let faults: Vec<String> =
-            self.faults.iter().map(|(name, times)| format!("{times} {}", name.replace('_', " "))).collect();
-        writeln!(
-            f,
-            "faults        {}",
-            if faults.is_empty() { "none".to_owned() } else { faults.join(", ") }
-        )?;
+        let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
+        let faults: Vec<_> = self.faults.iter().map(|(name, times)| counted(name, times)).collect();
+        let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(", ") };
+        writeln!(f, "faults        {faults}")?;
         for (name, SkippedFaults { times, why }) in &self.left_out {
-            writeln!(f, "left out      {times} {}: {why}", name.replace('_', " "))?;
+            writeln!(f, "left out      {}: {why}", counted(name, times))?;
         }
-        let counted: Vec<String> = self
-            .counters
-            .iter()
-            .filter(|(_, count)| **count > 0)
-            .map(|(name, count)| format!("{count} {}", name.replace('_', " ")))
-            .collect();
-        writeln!(f, "nodes count   {}", counted.join(", "))?;
+        let counters = self.counters.iter().filter(|(_, count)| **count > 0);
+        let counters: Vec<_> = counters.map(|(name, count)| counted(name, count)).collect();
+        writeln!(f, "nodes count   {}", counters.join(", "))?;
         if self.verdict.explained > 0 {
             let explained = self.verdict.explained;
             writeln!(
