@@ -25,7 +25,7 @@ use cartwheel_riak::pb::message::CodedMessage;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::client::ClientInner;
-use crate::connection::{ConnectError, error_text};
+use crate::connection::{ConnectError, encode_empty, error_text};
 use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
 
@@ -63,11 +63,7 @@ impl Call {
     }
 
     pub fn without_body(code: u8) -> Self {
-        Self {
-            frame: crate::connection::encode_empty(code).freeze(),
-            retry: RetryPolicy::Read,
-            timeout: None,
-        }
+        Self { frame: encode_empty(code).freeze(), retry: RetryPolicy::Read, timeout: None }
     }
 
     /// Returns what is known about the data if an attempt was sent and no response came.
@@ -76,10 +72,7 @@ impl Call {
     }
 }
 
-struct Failure {
-    error: Error,
-    kind: FailureKind,
-}
+type Failure = (Error, FailureKind);
 
 /// Classifies a failed attempt by what may follow it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +99,7 @@ impl ClientInner {
             let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));
             last_node = Some(index);
             let result = self.attempt(&self.nodes[index], call, deadline, limit).await;
-            let Failure { error, kind } = match result {
+            let (error, kind) = match result {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
@@ -151,24 +144,13 @@ impl ClientInner {
         let _request = node.begin_request();
         let name = || node.address.clone();
         let until = deadline.min(deadline_after(self.limits.attempt_timeout));
-        let unreachable = |why: String| Failure {
-            error: Error::Unreachable { node: name(), why },
-            kind: FailureKind::NotExecuted,
-        };
-        let mut lease = match node.lease(until).await {
-            Ok(lease) => lease,
-            Err(ConnectError::Unreachable(error)) => return Err(unreachable(error.to_string())),
-            Err(ConnectError::Rejected(why)) => {
-                let error = Error::NotLetIn { node: name(), why };
-                return Err(Failure { error, kind: FailureKind::Permanent });
-            }
-            Err(ConnectError::Overloaded(text)) => {
-                return Err(Failure { error: Error::Overloaded(text), kind: FailureKind::NotExecuted });
-            }
-            Err(ConnectError::AllInUse) => {
-                return Err(unreachable("all connections to it are in use".to_owned()));
-            }
-        };
+        let unreachable = |why| (Error::Unreachable { node: name(), why }, FailureKind::NotExecuted);
+        let mut lease = node.lease(until).await.map_err(|error| match error {
+            ConnectError::Unreachable(error) => unreachable(error.to_string()),
+            ConnectError::AllInUse => unreachable("all connections to it are in use".to_owned()),
+            ConnectError::Rejected(why) => (Error::NotLetIn { node: name(), why }, FailureKind::Permanent),
+            ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
+        })?;
         let sent = async {
             lease.connection.send(&call.frame).await?;
             lease.connection.receive().await
@@ -190,12 +172,11 @@ impl ClientInner {
                 if !lease.is_reused {
                     node.mark_failed();
                 }
-                Err(Failure { error: Error::Broken { node: name(), source, fate: call.fate() }, kind })
+                Err((Error::Broken { node: name(), source, fate: call.fate() }, kind))
             }
             Err(_) => {
                 node.mark_failed();
-                let error = Error::TimedOut { after: Some(limit), fate: call.fate() };
-                Err(Failure { error, kind: FailureKind::NoResponse })
+                Err((Error::TimedOut { after: Some(limit), fate: call.fate() }, FailureKind::NoResponse))
             }
         }
     }
@@ -234,5 +215,5 @@ fn classify_error(text: &str, call: &Call) -> Failure {
         Error::TimedOut { .. } | Error::QuorumUnmet { .. } => FailureKind::MaybeExecuted,
         _ => FailureKind::Permanent,
     };
-    Failure { error, kind }
+    (error, kind)
 }

@@ -1,8 +1,8 @@
 //! Responses that consist of several messages, as streams.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context as TaskContext, Poll};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::code;
@@ -10,7 +10,7 @@ use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::message::{
     CodedMessage, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp,
 };
-use futures_util::stream::{Stream, StreamExt, TryStreamExt, try_unfold};
+use futures_util::stream::{Stream, StreamExt, TryStreamExt, iter, try_unfold};
 use tokio::time::timeout;
 
 use crate::bucket::{Bucket, BucketType};
@@ -27,27 +27,33 @@ use crate::node::Lease;
 /// before its end closes its connection.
 pub struct Listing<T>(Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>);
 
-pub(crate) struct Part<T> {
-    pub items: Vec<T>,
-    pub is_last: bool,
-}
-
 impl<T: Send + Sync + 'static> Listing<T> {
-    pub(crate) fn new(stream: impl Stream<Item = Result<T, Error>> + Send + 'static) -> Self {
-        Self(Box::pin(stream))
+    /// Creates a listing from parts that arrive one after the other.
+    pub(crate) fn from_parts(parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static) -> Self {
+        Self(Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()))
     }
 
-    /// Creates a listing from the response to `call`. The response consists of messages of type `A`, which `part` converts.
-    pub(crate) fn from_call<A>(
+    /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part` returns the
+    /// items of a message, and whether it is the last one.
+    pub(crate) fn from_call<A: CodedMessage + Default + 'static>(
         client: Client,
         call: Call,
-        part: impl Fn(A) -> Part<T> + Send + Sync + 'static,
-    ) -> Self
-    where
-        A: CodedMessage + Default + 'static,
-    {
-        let state = ListingState { client, call, part, lease: None, items: VecDeque::new(), is_over: false };
-        Self::new(try_unfold(state, async |mut state| Ok(state.next().await?.map(|item| (item, state)))))
+        part: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
+    ) -> Self {
+        // The state becomes `None` after the last message. It has no lease before the first one.
+        Self::from_parts(try_unfold(Some((client, call, part, None)), async |state| {
+            let Some((client, call, part, lease)) = state else { return Ok(None) };
+            let (frame, lease) = match lease {
+                None => client.inner.call(&call).await?,
+                Some(lease) => next_frame(lease, client.inner.limits.attempt_timeout).await?,
+            };
+            let (items, is_last) = part(decode(frame, Fate::NotDone)?);
+            if is_last {
+                lease.release();
+                return Ok(Some((items, None)));
+            }
+            Ok(Some((items, Some((client, call, part, Some(lease))))))
+        }))
     }
 
     /// Returns the next item, or `None` at the end.
@@ -73,54 +79,15 @@ impl<T> Stream for Listing<T> {
     }
 }
 
-struct ListingState<T, P> {
-    client: Client,
-    call: Call,
-    part: P,
-    lease: Option<Lease>,
-    items: VecDeque<T>,
-    is_over: bool,
-}
-
-impl<T, P> ListingState<T, P> {
-    async fn next<A>(&mut self) -> Result<Option<T>, Error>
-    where
-        A: CodedMessage + Default,
-        P: Fn(A) -> Part<T>,
-    {
-        loop {
-            if let Some(item) = self.items.pop_front() {
-                return Ok(Some(item));
-            }
-            if self.is_over {
-                return Ok(None);
-            }
-            let (frame, lease) = match self.lease.take() {
-                None => self.client.inner.call(&self.call).await?,
-                Some(lease) => self.next_frame(lease).await?,
-            };
-            let Part { items, is_last } = (self.part)(decode(frame, Fate::NotDone)?);
-            self.items = items.into();
-            if is_last {
-                self.is_over = true;
-                lease.release();
-            } else {
-                self.lease = Some(lease);
-            }
-        }
-    }
-
-    /// Receives the next message of a response that has begun. A failure here is not retried, because another node would start
-    /// from the beginning.
-    async fn next_frame(&self, mut lease: Lease) -> Result<(Frame, Lease), Error> {
-        let fate = Fate::NotDone;
-        let limit = self.client.inner.limits.attempt_timeout;
-        match timeout(limit, lease.connection.receive()).await {
-            Err(_) => Err(Error::TimedOut { after: Some(limit), fate }),
-            Ok(Err(source)) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
-            Ok(Ok(Frame { code: code::ERROR_RESP, body })) => Err(parse_error(&error_text(body), fate)),
-            Ok(Ok(frame)) => Ok((frame, lease)),
-        }
+/// Receives the next message of a response that has begun. A failure here is not retried, because another node would start
+/// from the beginning.
+async fn next_frame(mut lease: Lease, limit: Duration) -> Result<(Frame, Lease), Error> {
+    let fate = Fate::NotDone;
+    match timeout(limit, lease.connection.receive()).await {
+        Err(_) => Err(Error::TimedOut { after: Some(limit), fate }),
+        Ok(Err(source)) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
+        Ok(Ok(Frame { code: code::ERROR_RESP, body })) => Err(parse_error(&error_text(body), fate)),
+        Ok(Ok(frame)) => Ok((frame, lease)),
     }
 }
 
@@ -134,10 +101,8 @@ impl Bucket {
             ..RpbListKeysReq::default()
         };
         let call = Call::new(&message, RetryPolicy::Read, None);
-        Listing::from_call(self.client.clone(), call, |response: RpbListKeysResp| Part {
-            items: response.keys,
-            is_last: response.done == Some(true),
-        })
+        let part = |response: RpbListKeysResp| (response.keys, response.done == Some(true));
+        Listing::from_call(self.client.clone(), call, part)
     }
 }
 
@@ -148,9 +113,7 @@ impl BucketType {
         let bucket_type = Some(self.name.clone()).filter(|name| name.as_ref() != b"default");
         let message = RpbListBucketsReq { stream: Some(true), bucket_type, ..RpbListBucketsReq::default() };
         let call = Call::new(&message, RetryPolicy::Read, None);
-        Listing::from_call(self.client.clone(), call, |response: RpbListBucketsResp| Part {
-            items: response.buckets,
-            is_last: response.done == Some(true),
-        })
+        let part = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
+        Listing::from_call(self.client.clone(), call, part)
     }
 }

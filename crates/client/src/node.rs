@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::builder::Limits;
 use crate::connection::{ConnectError, Connection, Credentials};
 
 #[cfg(test)]
@@ -21,8 +22,7 @@ pub(crate) struct Node {
     /// The address in the form `host:port`.
     pub address: String,
     credentials: Option<Credentials>,
-    connect_timeout: Duration,
-    idle_max: Duration,
+    limits: Limits,
     /// One permit for each connection that may still be leased.
     permits: Arc<Semaphore>,
     state: Mutex<State>,
@@ -54,12 +54,11 @@ pub(crate) struct Lease {
 pub(crate) struct RequestGuard<'a>(&'a Node);
 
 impl Node {
-    pub fn new(address: String, credentials: Option<Credentials>, limits: &crate::builder::Limits) -> Self {
+    pub fn new(address: String, credentials: Option<Credentials>, limits: &Limits) -> Self {
         Self {
             address,
             credentials,
-            connect_timeout: limits.connect_timeout,
-            idle_max: limits.idle_timeout,
+            limits: limits.clone(),
             permits: Arc::new(Semaphore::new(limits.connections_max)),
             state: Mutex::default(),
             requests: AtomicUsize::new(0),
@@ -78,7 +77,7 @@ impl Node {
             }
         }
         let opening = Connection::open(&self.address, self.credentials.as_ref());
-        let opened = timeout_at(until, timeout(self.connect_timeout, opening)).await.flatten();
+        let opened = timeout_at(until, timeout(self.limits.connect_timeout, opening)).await.flatten();
         let opened =
             opened.unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()));
         // A connection does not prove that the node is available: the kernel accepts it even if the process hangs.
@@ -99,7 +98,7 @@ impl Node {
     /// Closes connections that have been unused for too long.
     pub fn close_idle(&self) {
         let now = Instant::now();
-        self.state().idle.retain(|(_, last_used)| now.duration_since(*last_used) < self.idle_max);
+        self.state().idle.retain(|(_, last_used)| now.duration_since(*last_used) < self.limits.idle_timeout);
     }
 
     pub fn begin_request(&self) -> RequestGuard<'_> {
@@ -126,11 +125,6 @@ impl Node {
         state.idle.clear();
     }
 
-    fn mark_available(&self) {
-        let mut state = self.state();
-        (state.avoided_until, state.backoff) = (None, Duration::ZERO);
-    }
-
     pub fn idle(&self) -> usize {
         self.state().idle.len()
     }
@@ -149,8 +143,9 @@ impl Lease {
     /// Returns the connection to the pool. The caller must have read the whole response.
     pub fn release(self) {
         let Self { connection, node, .. } = self;
-        node.mark_available();
-        node.state().idle.push((connection, Instant::now()));
+        let mut state = node.state();
+        (state.avoided_until, state.backoff) = (None, Duration::ZERO);
+        state.idle.push((connection, Instant::now()));
     }
 }
 

@@ -1,6 +1,5 @@
 //! Queries of secondary indexes.
 
-use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use futures_util::stream::try_unfold;
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
 use crate::error::Error;
-use crate::listing::{Listing, Part};
+use crate::listing::Listing;
 use crate::options::setters;
 
 /// A query of an index. [`entries`](Self::entries) and [`page`](Self::page) send it.
@@ -77,28 +76,26 @@ impl Bucket {
 
 impl Query {
     fn equal(bucket: &Bucket, index: String, value: impl Into<Bytes>) -> Self {
-        let message =
-            RpbIndexReq { key: Some(value.into()), ..Self::message(bucket, index, IndexQueryType::Eq) };
-        Self { bucket: bucket.clone(), message, timeout: None }
+        let mut query = Self::new(bucket, index, IndexQueryType::Eq);
+        query.message.key = Some(value.into());
+        query
     }
 
     fn range(bucket: &Bucket, index: String, min: impl Into<Bytes>, max: impl Into<Bytes>) -> Self {
-        let message = RpbIndexReq {
-            range_min: Some(min.into()),
-            range_max: Some(max.into()),
-            ..Self::message(bucket, index, IndexQueryType::Range)
-        };
-        Self { bucket: bucket.clone(), message, timeout: None }
+        let mut query = Self::new(bucket, index, IndexQueryType::Range);
+        (query.message.range_min, query.message.range_max) = (Some(min.into()), Some(max.into()));
+        query
     }
 
-    fn message(bucket: &Bucket, index: String, kind: IndexQueryType) -> RpbIndexReq {
-        RpbIndexReq {
+    fn new(bucket: &Bucket, index: String, kind: IndexQueryType) -> Self {
+        let message = RpbIndexReq {
             bucket: bucket.name.clone(),
             bucket_type: bucket.bucket_type.clone(),
             index: index.into(),
             qtype: kind as i32,
             ..RpbIndexReq::default()
-        }
+        };
+        Self { bucket: bucket.clone(), message, timeout: None }
     }
 
     setters! {
@@ -148,23 +145,17 @@ impl Query {
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
         Listing::from_call(self.bucket.client, call, move |response: RpbIndexResp| {
             let is_last = response.done == Some(true);
-            Part { items: entries(&message, response), is_last }
+            (entries(&message, response), is_last)
         })
     }
 
     fn read_pages(self) -> Listing<IndexEntry> {
-        let state = (self, VecDeque::new(), Some(None));
-        Listing::new(try_unfold(state, async |(query, mut entries, mut next)| {
-            loop {
-                if let Some(entry) = entries.pop_front() {
-                    return Ok(Some((entry, (query, entries, next))));
-                }
-                // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and `None` after
-                // the last one.
-                let Some(continuation) = next else { return Ok(None) };
-                let page = query.page(continuation).await?;
-                (entries, next) = (page.entries.into(), page.continuation.map(Some));
-            }
+        // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and `None` after
+        // the last one.
+        Listing::from_parts(try_unfold((self, Some(None)), async |(query, next)| {
+            let Some(continuation) = next else { return Ok(None) };
+            let page = query.page(continuation).await?;
+            Ok(Some((page.entries, (query, page.continuation.map(Some)))))
         }))
     }
 }

@@ -119,15 +119,13 @@ impl TestClusterBuilder {
     ///
     /// See [`TestError`].
     pub async fn start(self) -> Result<TestCluster, TestError> {
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
+        for _ in 1..START_ATTEMPTS_MAX {
             match self.try_start().await {
-                Err(TestError::Node { why, .. })
-                    if why.contains("cannot listen") && attempts < START_ATTEMPTS_MAX => {}
+                Err(TestError::Node { why, .. }) if why.contains("cannot listen") => {}
                 result => return result,
             }
         }
+        self.try_start().await
     }
 
     async fn try_start(&self) -> Result<TestCluster, TestError> {

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use crate::bucket::Bucket;
 use crate::content::Content;
-use crate::error::{Error, UnmetCondition};
+use crate::error::Error;
 use crate::object::Object;
 use crate::put::PutResponse;
 
@@ -59,11 +59,8 @@ impl Bucket {
             let content = change(&values(&object)).into();
             let put = self.put(key.clone(), content).return_body(true);
             let put = if object.is_found() { put.if_not_modified() } else { put.if_none_match() };
-            let put = put.context(object.context);
-            match put.await {
-                Err(Error::Condition(
-                    UnmetCondition::Modified | UnmetCondition::Found | UnmetCondition::NotFound,
-                )) => {}
+            match put.context(object.context).await {
+                Err(Error::Condition(_)) => {}
                 result => return result,
             }
         }

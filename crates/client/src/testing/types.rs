@@ -30,8 +30,6 @@ async fn post(http: SocketAddr, what: &str, body: &Value) -> Result<(), String> 
         Ok::<_, std::io::Error>(response)
     };
     let response = response.await.map_err(|error| error.to_string())?;
-    match response.as_bytes() {
-        [b'H', b'T', b'T', b'P', b'/', b'1', b'.', b'1', b' ', b'2', ..] => Ok(()),
-        _ => Err(response.rsplit("\r\n\r\n").next().unwrap_or_default().to_owned()),
-    }
+    let body = response.rsplit("\r\n\r\n").next().unwrap_or_default();
+    if response.starts_with("HTTP/1.1 2") { Ok(()) } else { Err(body.to_owned()) }
 }
