@@ -5,15 +5,16 @@
 
 use std::borrow::Cow;
 use std::fmt::{self, Display};
+use std::iter::Enumerate;
 
 use serde::de::value::StrDeserializer;
 use serde::de::{
-    DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess, Unexpected,
-    VariantAccess, Visitor,
+    DeserializeSeed, Deserializer, EnumAccess, Error, MapAccess, SeqAccess, Unexpected, VariantAccess,
+    Visitor,
 };
 use serde::forward_to_deserialize_any;
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
 /// The reason why a value cannot be read, and its place.
 #[derive(Debug)]
@@ -77,7 +78,7 @@ impl<'de> Deserializer<'de> for Source<'_> {
             },
             DeValue::Boolean(value) => visitor.visit_bool(*value),
             DeValue::Datetime(_) => Err(ValueError::invalid_type(unexpected(self.0), &visitor)),
-            DeValue::Array(items) => visitor.visit_seq(Items { items: items.iter(), index: 0 }),
+            DeValue::Array(items) => visitor.visit_seq(Items(items.iter().enumerate())),
             DeValue::Table(table) => visitor.visit_map(Entries { entries: table.iter(), value: None }),
         }
     }
@@ -131,10 +132,7 @@ fn unexpected<'a>(value: &DeValue<'_>) -> Unexpected<'a> {
     })
 }
 
-struct Items<'a> {
-    items: std::slice::Iter<'a, Spanned<DeValue<'a>>>,
-    index: usize,
-}
+struct Items<'a>(Enumerate<std::slice::Iter<'a, Spanned<DeValue<'a>>>>);
 
 impl<'de> SeqAccess<'de> for Items<'_> {
     type Error = ValueError;
@@ -143,12 +141,8 @@ impl<'de> SeqAccess<'de> for Items<'_> {
         &mut self,
         seed: T,
     ) -> Result<Option<T::Value>, ValueError> {
-        let Some(item) = self.items.next() else { return Ok(None) };
-        let index = self.index;
-        self.index += 1;
-        let value =
-            seed.deserialize(Source(item.get_ref())).map_err(|error| error.within(format!("[{index}]")));
-        value.map(Some)
+        let Some((index, item)) = self.0.next() else { return Ok(None) };
+        seed.deserialize(Source(item.get_ref())).map(Some).map_err(|error| error.within(format!("[{index}]")))
     }
 }
 
@@ -165,7 +159,9 @@ impl<'de> MapAccess<'de> for Entries<'_> {
         let Some((key, value)) = self.entries.next() else { return Ok(None) };
         let key = key.get_ref().as_ref();
         self.value = Some((key, value.get_ref()));
-        seed.deserialize(text(key)).map(Some).map_err(|error| error.within_key(key))
+        seed.deserialize(StrDeserializer::<ValueError>::new(key))
+            .map(Some)
+            .map_err(|error| error.within_key(key))
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, ValueError> {
@@ -185,7 +181,7 @@ impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
     type Variant = Self;
 
     fn variant_seed<V: DeserializeSeed<'de>>(self, seed: V) -> Result<(V::Value, Self), ValueError> {
-        Ok((seed.deserialize(text(self.name))?, self))
+        Ok((seed.deserialize(StrDeserializer::new(self.name))?, self))
     }
 }
 
@@ -223,24 +219,12 @@ impl<'de> VariantAccess<'de> for Variant<'_> {
         visitor: V,
     ) -> Result<V::Value, ValueError> {
         let content = self.content("struct variant")?;
-        let result = match content {
-            DeValue::Table(table) => check_fields(table, fields),
-            _ => Ok(()),
-        };
-        result
-            .and_then(|()| Source(content).deserialize_any(visitor))
-            .map_err(|error| error.within_key(self.name))
+        if let DeValue::Table(table) = content
+            && let Some(key) =
+                table.keys().map(|key| key.get_ref().as_ref()).find(|key| !fields.contains(key))
+        {
+            return Err(ValueError::unknown_field(key, fields).within_key(key).within_key(self.name));
+        }
+        Source(content).deserialize_any(visitor).map_err(|error| error.within_key(self.name))
     }
-}
-
-fn check_fields(table: &DeTable<'_>, fields: &'static [&'static str]) -> Result<(), ValueError> {
-    let mut keys = table.keys().map(|key| key.get_ref().as_ref());
-    match keys.find(|key| !fields.contains(key)) {
-        Some(key) => Err(ValueError::unknown_field(key, fields).within_key(key)),
-        None => Ok(()),
-    }
-}
-
-fn text(text: &str) -> StrDeserializer<'_, ValueError> {
-    text.into_deserializer()
 }
