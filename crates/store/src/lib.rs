@@ -52,6 +52,7 @@ mod sync;
 mod trees;
 mod upgrade;
 mod worker;
+mod yielding;
 
 pub use backup::{Backup, BackupError};
 pub use committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};

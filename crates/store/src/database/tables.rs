@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
 use crate::file_system::sync_directory;
+use crate::yielding::{YieldingMerges, yielding};
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -86,6 +87,7 @@ fn config(path: &Path) -> Config {
             CompressionType::Lz4,
         ]))
         .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
+        .with_compaction_filter_factory(Some(Arc::new(YieldingMerges)))
 }
 
 /// Returns the path of the file that names the current list of tables, and the number of that list.
@@ -235,7 +237,7 @@ pub fn add_tables(
     entries: impl Iterator<Item = Result<(Slice, u64, Option<Slice>), EngineError>>,
 ) -> Result<(), EngineError> {
     let mut failure = None;
-    let mut values = entries
+    let mut values = yielding(entries)
         .map(|entry| {
             let (key, sequence, value) = entry.map_err(|error| {
                 failure = Some(error);

@@ -14,6 +14,7 @@ use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range, tombstones};
 use crate::database::{EngineError, KeyRange, Keyspace};
+use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
 const PAGE_BYTES_MAX: u64 = 1 << 20;
@@ -42,7 +43,7 @@ impl Engine {
         let partitions = self.partition_count(partition)?;
         let snapshot = self.db.snapshot();
         let mut keys = Vec::new();
-        for leaf in leaves {
+        for leaf in yielding(leaves) {
             let (first, last) = leaf.tokens(partition, partitions);
             for entry in snapshot.range(Keyspace::Records, token_range(first, last)) {
                 let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
@@ -126,7 +127,7 @@ impl Engine {
         is_wanted: impl Fn(&Record) -> bool,
     ) -> Result<Page, StorageError> {
         let (mut page, mut bytes) = (Page { records: Vec::new(), next: None }, 0);
-        for found in records {
+        for found in yielding(records) {
             let found = found.map_err(|error| self.read_failed(&error))?;
             let Some((key, record)) = found.filter(|(_, record)| is_wanted(record)) else { continue };
             if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {

@@ -9,6 +9,7 @@ use cartwheel_core::storage::StorageError;
 use super::{Engine, commits_in, decode_stored, partition_range};
 use crate::database::{Entries, Keyspace};
 use crate::trees::Trees;
+use crate::yielding::yielding;
 
 #[derive(Default)]
 pub struct TreeBuilder {
@@ -28,7 +29,7 @@ impl TreeBuilder {
     pub fn step(&mut self, engine: &Engine, records_max: usize) -> Result<bool, StorageError> {
         let Some(trees) = engine.trees.get().filter(|_| !engine.is_fenced()) else { return Ok(false) };
         let began = Instant::now();
-        for _ in 0..records_max {
+        for _ in yielding(0..records_max) {
             if !self.advance(engine, trees)? {
                 self.report();
                 return Ok(false);
