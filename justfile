@@ -32,6 +32,10 @@ bench *options:
 bench-cluster *options:
     bench/cluster.sh {{options}}
 
+# Compare the latency while data moves with that of a cluster at rest (docs/operate/performance.md).
+bench-background:
+    bench/background.sh
+
 # Run everything that CI runs for each change.
 ci:
     .ci/run

@@ -1,0 +1,65 @@
+#!/usr/bin/env bash
+# Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: first a fourth node joins, then it loses
+# its disk. This takes about five minutes, and needs 3 GB in TMPDIR. CARTWHEEL names another binary.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+[ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
+cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
+export CARTWHEEL_NODE=http://127.0.0.1:21098
+
+dir=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
+
+bench() {
+  "$cartwheel" bench pb://127.0.0.1:21087,127.0.0.1:21097 --workload a --records 300000 --bucket b --rate 1000 "$@" 2>"$dir/bench.log" ||
+    { cat "$dir/bench.log" >&2; exit 1; }
+}
+
+measure() { # measure PHASE
+  echo "measuring: $1" >&2
+  bench --no-load --duration 25s | awk -v phase="$1" '$1 == "read" { read = $7 } $1 == "update" { print read, $7, phase }' >>"$dir/results"
+}
+
+# Measures a phase in which data moves, and then the cluster at rest.
+measure_transfer() { # measure_transfer PHASE
+  local began=$SECONDS
+  measure "$1"
+  "$cartwheel" cluster transfers --watch >/dev/null 2>&1
+  echo "the data had moved after $((SECONDS - began)) s" >&2
+  sleep 10
+  measure "at rest"
+}
+
+start_fourth_node() {
+  "$cartwheel" serve --config "$dir/nodes/n4/node.toml" 2>>"$dir/n4.log" &
+  fourth=$!
+  sleep 3
+}
+
+"$cartwheel" dev --data "$dir/nodes" --http-port 21098 >"$dir/dev.log" 2>&1 &
+until grep -qs '^ready' "$dir/dev.log"; do
+  kill -0 $! 2>/dev/null || { cat "$dir/dev.log" >&2; exit 1; }
+  sleep 0.2
+done
+echo "loading 300,000 records" >&2
+bench --duration 20s --load-time-max 5m >/dev/null
+
+measure "at rest"
+"$cartwheel" dev add --data "$dir/nodes" >/dev/null
+start_fourth_node
+"$cartwheel" cluster join n4 >/dev/null
+"$cartwheel" cluster commit >/dev/null
+measure_transfer "join"
+
+kill "$fourth"
+wait "$fourth"
+rm -r "$dir/nodes/n4/data"
+start_fourth_node
+measure_transfer "lost disk"
+
+# A phase at rest can contain a flush, or a pause of the machine. So the ratios compare with the best one.
+best() { grep 'at rest$' "$dir/results" | cut -d' ' -f"$1" | sort -g | sed -n 1p; }
+printf '%-10s %19s %19s\n' p99.9 reads updates
+awk -v read="$(best 1)" -v update="$(best 2)" \
+  '{ printf "%-10s %8.1f ms %5.1f x %8.1f ms %5.1f x\n", $3 " " $4, $1, $1 / read, $2, $2 / update }' "$dir/results"
