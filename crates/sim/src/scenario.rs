@@ -1,5 +1,6 @@
 //! Defines scenario files, which describe a cluster, its network, a workload, faults and the expected result in TOML.
 
+mod checks;
 mod counter;
 mod faults;
 mod first_ring;
@@ -145,17 +146,17 @@ pub struct ClusterSpec {
     #[serde(default)]
     pub last_write_wins: bool,
     /// The maximum duration of a client's request.
-    #[serde(default = "ms::<1_000>")]
+    #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
     /// The time after which a fallback replaces a replica that does not reply. A coordinator must accept a forwarded put
     /// within the same time.
-    #[serde(default = "ms::<100>")]
+    #[serde(default = "millis::<100>")]
     pub replica_timeout: Span,
     /// The number of consecutive requests that a peer must leave unanswered before it is suspected.
     #[serde(default = "count::<3>")]
     pub suspect_after: u32,
     /// The time between two hint delivery passes, and between two pings of a suspected peer.
-    #[serde(default = "ms::<500>")]
+    #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
     /// The maximum number of entries in a version's past. Longer pasts are pruned when the version is written.
     #[serde(default = "count::<10>")]
@@ -173,24 +174,24 @@ pub struct ClusterSpec {
     #[serde(default)]
     pub spares: u32,
     /// The time between two probes that a node sends to other nodes: the protocol period of SWIM.
-    #[serde(default = "ms::<1_000>")]
+    #[serde(default = "millis::<1_000>")]
     pub swim_interval: Span,
     /// The time between two gossip messages of a node. After a restart, a node waits at most this long for its peers.
-    #[serde(default = "ms::<500>")]
+    #[serde(default = "millis::<500>")]
     pub gossip_interval: Span,
     /// The time before each of the two rounds that confirm a tombstone before it is reaped. With 0, no tombstone is
     /// reaped.
-    #[serde(default = "ms::<2_500>")]
+    #[serde(default = "millis::<2_500>")]
     pub reap_after: Span,
     /// The time between two exchanges that a node starts, each about one partition and with one other home.
-    #[serde(default = "ms::<100>")]
+    #[serde(default = "millis::<100>")]
     pub anti_entropy_interval: Span,
     /// Background work slows down while the 99th percentile of the request latencies is above this. `off`: it never slows
     /// down.
     #[serde(default)]
     pub background_latency_target: TargetSpec,
     /// The period over which this percentile is measured.
-    #[serde(default = "ms::<60_000>")]
+    #[serde(default = "millis::<60_000>")]
     pub background_window: Span,
     /// The minimum rate of background work, in records per second.
     #[serde(default = "count::<100>")]
@@ -199,13 +200,13 @@ pub struct ClusterSpec {
     #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
     /// If `true`, homes compare their partitions with each other.
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub anti_entropy: bool,
     /// If `true`, gets send missing data to the homes.
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub read_repair: bool,
     /// If `true`, nodes store hints for homes that have missed a write.
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
+    #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub hints: bool,
 }
 
@@ -230,7 +231,7 @@ impl ClusterSpec {
 
 // These functions return the defaults of the settings above.
 
-fn ms<const MS: u64>() -> Span {
+fn millis<const MS: u64>() -> Span {
     Span::from_ms(MS)
 }
 
@@ -239,11 +240,11 @@ fn count<const COUNT: u32>() -> u32 {
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-fn is<const COUNT: u32>(count: &u32) -> bool {
+fn equals<const COUNT: u32>(count: &u32) -> bool {
     *count == COUNT
 }
 
-fn yes() -> bool {
+fn enabled() -> bool {
     true
 }
 

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Span, ms};
+use super::{Span, millis};
 
 /// A distribution of durations.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub enum Latency {
     Pareto {
         min: Span,
         alpha: f64,
-        #[serde(default = "ms::<10_000>")]
+        #[serde(default = "millis::<10_000>")]
         max: Span,
     },
     /// Each sample comes from one of several distributions, for example the hits and misses of a cache.

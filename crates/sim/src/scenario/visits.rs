@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Span, count, is};
+use super::{Span, count, equals};
 
 /// A visit of one client to one key. The numbers of clients, keys and nodes refer to the workload and the cluster of
 /// the scenario. If the client is still busy at that time, it makes the visit as soon as it is free.
@@ -20,10 +20,10 @@ pub struct VisitSpec {
     #[serde(default)]
     pub does: VisitAction,
     /// The number of the item to remove, counted from 0. The items are sorted, oldest first.
-    #[serde(default, skip_serializing_if = "is::<0>")]
+    #[serde(default, skip_serializing_if = "equals::<0>")]
     pub item: u32,
     /// The number of keys that a `read` visit reads, beginning with `cart`.
-    #[serde(default = "count::<1>", skip_serializing_if = "is::<1>")]
+    #[serde(default = "count::<1>", skip_serializing_if = "equals::<1>")]
     pub reads: u32,
     /// The request that reads the key. Blind visits have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -4,7 +4,7 @@ mod file;
 
 use serde::{Deserialize, Serialize};
 
-use super::parse::check_range;
+use super::checks::check_range;
 use super::{Latency, Probability};
 
 /// The maximum number of clients, and of keys.

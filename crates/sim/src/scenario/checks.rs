@@ -1,0 +1,198 @@
+//! Checks the values in a scenario. An error consists of the key, and a message that names the allowed values.
+
+use std::ops::RangeInclusive;
+
+use cartwheel_core::flaw::Flaw;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
+
+use super::{Fault, Promise, Scenario, Span};
+
+const NODES_MAX: u32 = 1_000;
+
+impl Scenario {
+    /// Checks the rules that the types cannot express.
+    pub(crate) fn check(&self) -> Result<(), (String, String)> {
+        self.check_cluster()?;
+        self.network.latency.check("network.latency")?;
+        self.network.reordering_delay.check("network.reordering_delay")?;
+        self.disk.read.check("disk.read")?;
+        self.disk.write.check("disk.write")?;
+        self.disk.sync.check("disk.sync")?;
+        self.workload.check()?;
+        self.check_progress()?;
+        self.check_visits()?;
+        self.check_faults()?;
+        self.check_museum()?;
+        check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
+        if let Some(listing) = self.listing {
+            check_interval("listing.every", listing.every)?;
+        }
+        positive("duration", self.duration)?;
+        positive("settle", self.settle)
+    }
+
+    fn check_cluster(&self) -> Result<(), (String, String)> {
+        let cluster = &self.cluster;
+        let wrong = |key: &str, message: String| Err((format!("cluster.{key}"), message));
+        check_range("cluster.nodes", cluster.nodes, 1..=NODES_MAX, None)?;
+        check_range("cluster.n", cluster.n.into(), 1..=cluster.nodes, Some("cluster.nodes"))?;
+        for (key, quorum) in [("r", cluster.r), ("w", cluster.w)] {
+            if let Err(InvalidRequest::Quorum { asked, n }) = quorum.0.resolve(Quorum::Majority, cluster.n) {
+                return wrong(key, format!("{asked}; allowed: 1 to {n} (cluster.n), one, quorum, all"));
+            }
+        }
+        if let Err(error) = Ring::new(&[NodeId(1)], cluster.partitions, 1) {
+            return wrong("partitions", error.to_string());
+        }
+        check_nonzero("cluster.suspect_after", cluster.suspect_after.into())?;
+        check_range("cluster.spares", cluster.spares, 0..=NODES_MAX - cluster.nodes, None)?;
+        if cluster.swim_interval.ns() < 10_000_000 {
+            return wrong("swim_interval", format!("{}; allowed: 10ms or more", cluster.swim_interval));
+        }
+        check_interval("cluster.gossip_interval", cluster.gossip_interval)?;
+        check_interval("cluster.request_timeout", cluster.request_timeout)?;
+        check_interval("cluster.replica_timeout", cluster.replica_timeout)?;
+        check_nonzero("cluster.hint_bytes_max", cluster.hint_bytes_max)?;
+        check_nonzero("cluster.siblings_bytes_max", cluster.siblings_bytes_max.unwrap_or(u64::MAX))?;
+        if let Some(target) = cluster.background_latency_target.0 {
+            positive("cluster.background_latency_target", target)?;
+        }
+        positive("cluster.background_window", cluster.background_window)?;
+        let (min, max) = (cluster.background_rate_min, cluster.background_rate_max);
+        if min == 0 || min > max {
+            let allowed = format!("{min}; allowed: 1 to {max} (cluster.background_rate_max)");
+            return wrong("background_rate_min", allowed);
+        }
+        check_interval("cluster.anti_entropy_interval", cluster.anti_entropy_interval)?;
+        if !cluster.reap_after.is_zero() {
+            check_interval("cluster.reap_after", cluster.reap_after)?;
+        }
+        check_interval("cluster.hint_interval", cluster.hint_interval)
+    }
+
+    fn check_museum(&self) -> Result<(), (String, String)> {
+        let Some(museum) = &self.museum else { return Ok(()) };
+        if museum.flaw.parse::<Flaw>().is_err() {
+            let all = Flaw::ALL.iter().map(Flaw::to_string).collect::<Vec<_>>().join(", ");
+            return Err(("museum.flaw".into(), format!("{}; allowed: {all}", museum.flaw)));
+        }
+        let known = Promise::oracles();
+        let Some(unknown) = museum.oracles.iter().find(|name| !known.contains(*name)) else { return Ok(()) };
+        Err(("museum.oracles".into(), format!("{unknown}; allowed: {}", Vec::from_iter(known).join(", "))))
+    }
+
+    fn check_visits(&self) -> Result<(), (String, String)> {
+        let (workload, nodes) = (&self.workload, self.cluster.nodes);
+        let clients = format!("workload.{}.clients", workload.kind.name());
+        let keys = format!("workload.{}.{}", workload.kind.name(), workload.kind.keys_name());
+        let last_key = format!("{keys} - 1");
+        for (index, visit) in self.visit.iter().enumerate() {
+            let key = format!("visit[{index}]");
+            check_range(&format!("{key}.client"), visit.client, 1..=workload.clients, Some(&clients))?;
+            check_range(&format!("{key}.cart"), visit.cart, 0..=workload.keys - 1, Some(&last_key))?;
+            check_range(&format!("{key}.reads"), visit.reads, 1..=workload.keys, Some(&keys))?;
+            if let Some(node) = visit.nodes().find(|node| !(1..=nodes).contains(node)) {
+                return Err((key, format!("node {node}; allowed: 1 to {nodes} (cluster.nodes)")));
+            }
+            let needed = if visit.does.reads_first() { visit.read } else { visit.write };
+            if needed.is_none() {
+                let message = "allowed: with a `read`, or, when it does `add_blindly` or `update`, a `write`";
+                return Err((key, message.into()));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_faults(&self) -> Result<(), (String, String)> {
+        for (index, fault) in self.fault.iter().enumerate() {
+            self.check_fault(fault).map_err(|(key, message)| (format!("fault[{index}]{key}"), message))?;
+        }
+        let Some(nemesis) = &self.nemesis else { return Ok(()) };
+        let weights = nemesis.weights();
+        if weights.iter().all(|(_, _, weight)| *weight == 0) {
+            let names = weights.map(|(_, name, _)| name).join(", ");
+            return Err(("nemesis".into(), format!("no fault has a weight; allowed: {names} above 0")));
+        }
+        check_interval("nemesis.every", nemesis.every)?;
+        positive("nemesis.lasts", nemesis.lasts)
+    }
+
+    /// Checks one fault. The key of an error is relative to the fault.
+    fn check_fault(&self, fault: &Fault) -> Result<(), (String, String)> {
+        let wrong = |key: &str, message: String| Err((key.to_owned(), message));
+        let nodes = self.cluster.nodes + self.cluster.spares;
+        if let Some(node) = fault.nodes().into_iter().find(|node| !(1..=nodes).contains(node)) {
+            let message = format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)");
+            return wrong("", message);
+        }
+        let (n, keys, buckets) = (self.cluster.n, self.workload.keys, self.workload.buckets);
+        let (kind, named) = (self.workload.kind.name(), self.workload.kind.keys_name());
+        match fault {
+            Fault::SetBucketProps { n_val: Some(n_val), .. } if !(1..=n).contains(n_val) => {
+                return wrong(".set_props.n_val", format!("{n_val}; allowed: 1 to {n} (cluster.n)"));
+            }
+            Fault::SetBucketProps { node_confirms: Some(confirms), .. }
+            | Fault::SetProps { node_confirms: Some(confirms), .. }
+            | Fault::SetType { node_confirms: Some(confirms), .. }
+                if *confirms > n =>
+            {
+                let message = format!("{confirms}; allowed: 0 to {n} (cluster.n)");
+                return wrong(&format!(".{}.node_confirms", fault.name()), message);
+            }
+            Fault::SetBucketProps { bucket, .. } | Fault::SetProps { bucket, .. } if *bucket >= buckets => {
+                let last = buckets - 1;
+                let message = format!("bucket {bucket}; allowed: 0 to {last} (workload.{kind}.buckets - 1)");
+                return wrong(".set_props", message);
+            }
+            Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => {
+                if let Some(cart) = carts.iter().find(|cart| **cart >= keys) {
+                    let last = keys - 1;
+                    let message = format!("cart {cart}; allowed: 0 to {last} (workload.{kind}.{named} - 1)");
+                    return wrong(&format!(".{}", fault.name()), message);
+                }
+            }
+            Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
+            Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,
+            Fault::ReadErrors { one_in: 0, .. } | Fault::WriteErrors { one_in: 0, .. } => {
+                return wrong("", "one_in 0; allowed: 1 or more".into());
+            }
+            _ => {}
+        }
+        if fault.every().is_some_and(|every| every.ns() < 1_000_000) {
+            return wrong("", "every below 1ms; allowed: 1ms or more".into());
+        }
+        if fault.at() > self.duration {
+            return wrong("", format!("at {}; allowed: up to {} (duration)", fault.at(), self.duration));
+        }
+        Ok(())
+    }
+}
+
+/// Checks that `value` is in `range`. `limit` names the setting that determines the end of the range.
+pub(super) fn check_range(
+    key: &str,
+    value: u32,
+    range: RangeInclusive<u32>,
+    limit: Option<&str>,
+) -> Result<(), (String, String)> {
+    if range.contains(&value) {
+        return Ok(());
+    }
+    let limit = limit.map(|limit| format!(" ({limit})")).unwrap_or_default();
+    Err((key.into(), format!("{value}; allowed: {} to {}{limit}", range.start(), range.end())))
+}
+
+fn check_nonzero(key: &str, value: u64) -> Result<(), (String, String)> {
+    if value == 0 { Err((key.into(), "0; allowed: 1 or more".into())) } else { Ok(()) }
+}
+
+/// Refuses intervals so short that a run would hardly make progress.
+fn check_interval(key: &str, span: Span) -> Result<(), (String, String)> {
+    const MIN: Span = Span::from_us(1);
+    if span < MIN { Err((key.into(), format!("{span}; allowed: {MIN} or more"))) } else { Ok(()) }
+}
+
+fn positive(key: &str, span: Span) -> Result<(), (String, String)> {
+    if span.is_zero() { Err((key.into(), "0s; allowed: more than that".into())) } else { Ok(()) }
+}
