@@ -6,7 +6,6 @@ use std::process::{Command, Output};
 
 use cartwheel_node::PlantedBug;
 
-/// Runs the command with these options.
 fn suite(options: &[&str]) -> Output {
     let command = env!("CARGO_BIN_EXE_cartwheel-madsim");
     Command::new(command).args(options).output().expect("the command runs")

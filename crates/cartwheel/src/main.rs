@@ -1,4 +1,4 @@
-//! The `cartwheel` command.
+//! Implements the `cartwheel` command.
 
 mod admin;
 mod bench;

@@ -1,4 +1,4 @@
-//! `cartwheel completions` and `cartwheel man`: print the shell completions and the manual pages, which packages of this command install.
+//! `cartwheel completions` and `cartwheel man` print the shell completions and the manual pages, which packages of this command install.
 
 use std::path::Path;
 use std::process::ExitCode;

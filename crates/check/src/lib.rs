@@ -45,7 +45,7 @@ pub type Diverged = DivergedKey;
 #[deprecated(note = "renamed to `Explanations`")]
 pub type Insight<'a> = Explanations<'a>;
 
-/// The former name of [`check_history`].
+/// This is the former name of [`check_history`].
 #[deprecated(note = "renamed to `check_history`")]
 pub fn judge(history: &History, copies: &Copies, insight: &Explanations) -> Verdict {
     check_history(history, copies, insight)

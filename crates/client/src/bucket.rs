@@ -1,4 +1,4 @@
-//! Buckets and their types.
+//! Defines buckets and their types.
 
 use bytes::Bytes;
 use serde::Serialize;

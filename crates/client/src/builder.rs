@@ -1,4 +1,4 @@
-//! The settings of a client.
+//! Defines the settings of a client.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The client, and its requests that belong to no bucket.
+//! Defines the client, and its requests that belong to no bucket.
 
 use std::fmt;
 use std::sync::atomic::AtomicUsize;
@@ -27,7 +27,7 @@ pub(crate) struct ClientInner {
     pub limits: Limits,
     /// This is true if the nodes remember the ids of writes.
     pub named_writes: bool,
-    /// Counts the selections of a node, so that nodes with equal load take turns.
+    /// The number of selections of a node. They are counted so that nodes with equal load take turns.
     pub selections: AtomicUsize,
 }
 

@@ -1,4 +1,4 @@
-//! A connection to one node. It sends and receives frames, for one request at a time.
+//! Implements a connection to one node. It sends and receives frames, for one request at a time.
 
 use std::future::poll_fn;
 use std::io;

@@ -1,4 +1,4 @@
-//! Values with their metadata.
+//! Defines values with their metadata.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -116,7 +116,7 @@ impl Content {
         found.and_then(|pair| pair.value.as_ref())
     }
 
-    /// Returns all fields of the user metadata.
+    /// Returns all fields of the user metadata, each as a pair of name and value.
     pub fn metas(&self) -> impl Iterator<Item = (&Bytes, &Bytes)> {
         pairs(&self.0.usermeta)
     }

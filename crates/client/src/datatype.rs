@@ -1,4 +1,4 @@
-//! Data types: values that the cluster merges without the client's help.
+//! Data types are values that the cluster merges without the client's help.
 //!
 //! A handle collects operations. [`store`](DataType::store) sends them together, and [`fetch`](DataType::fetch) reads the
 //! value.

@@ -1,4 +1,4 @@
-//! The errors of failed requests. Each error tells whether the request may have changed the data.
+//! Defines the errors of failed requests. Each error tells whether the request may have changed the data.
 
 use std::io;
 use std::time::Duration;
@@ -66,7 +66,7 @@ pub enum Error {
         needed: u32,
         /// The number of replicas that responded.
         got: u32,
-        /// Tells whether the request may have changed the data.
+        /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
     /// The request was not completed in time.
@@ -74,7 +74,7 @@ pub enum Error {
     TimedOut {
         /// The time limit of this client. `None`: the node reported the timeout.
         after: Option<Duration>,
-        /// Tells whether the request may have changed the data.
+        /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
     /// The connection to a node failed before the response arrived, and further attempts did not succeed either.
@@ -84,7 +84,7 @@ pub enum Error {
         node: String,
         /// The I/O failure that interrupted the request.
         source: io::Error,
-        /// Tells whether the request may have changed the data.
+        /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
     /// The node reported an error that this client does not know.
@@ -92,7 +92,7 @@ pub enum Error {
     Failed {
         /// The node's error message.
         text: String,
-        /// Tells whether the request may have changed the data.
+        /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
     /// The response violates the protocol.
@@ -100,7 +100,7 @@ pub enum Error {
     Protocol {
         /// A description of what is wrong with the response.
         what: String,
-        /// Tells whether the request may have changed the data.
+        /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
     /// A value could not be encoded as JSON, or decoded from it. Nothing was written.

@@ -1,4 +1,4 @@
-//! An async client for Cartwheel and Riak KV. It uses the protocol-buffers API.
+//! Implements an async client for Cartwheel and Riak KV. It uses the protocol-buffers API.
 //!
 //! ```
 //! use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Responses that consist of several messages, as streams.
+//! Implements responses that consist of several messages, as streams.
 
 use std::pin::Pin;
 use std::task::{Context as TaskContext, Poll};
@@ -28,7 +28,6 @@ use crate::node::Lease;
 pub struct Listing<T>(Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>);
 
 impl<T: Send + Sync + 'static> Listing<T> {
-    /// Creates a listing from parts that arrive one after the other.
     pub(crate) fn from_parts(parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static) -> Self {
         Self(Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()))
     }

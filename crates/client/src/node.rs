@@ -1,4 +1,4 @@
-//! The client's state of one node: its address, its connection pool, and whether it is currently available.
+//! Defines the client's state of one node: its address, its connection pool, and whether it is currently available.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -95,7 +95,6 @@ impl Node {
         self.state().idle.pop().map(|(connection, _)| connection)
     }
 
-    /// Closes connections that have been unused for too long.
     pub fn close_idle(&self) {
         let now = Instant::now();
         self.state().idle.retain(|(_, last_used)| now.duration_since(*last_used) < self.limits.idle_timeout);

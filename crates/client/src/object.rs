@@ -1,4 +1,4 @@
-//! Objects: the siblings of a key, and their context.
+//! An object consists of the siblings of a key and their context.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -31,7 +31,7 @@ impl Object {
         Self { siblings, context: vclock.map(Context), is_unchanged: false }
     }
 
-    /// Checks whether the key has a value.
+    /// Checks whether the key has a value: at least one sibling that is not a tombstone.
     pub fn is_found(&self) -> bool {
         self.values().next().is_some()
     }

@@ -1,4 +1,4 @@
-//! Macros for the request types: setters for common options, and support for `await`.
+//! Defines macros for the request types: setters for common options, and support for `await`.
 
 use std::time::Duration;
 

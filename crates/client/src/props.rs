@@ -1,4 +1,4 @@
-//! Properties of buckets and bucket types.
+//! Defines properties of buckets and bucket types.
 
 use bytes::Bytes;
 use cartwheel_riak::pb::code;

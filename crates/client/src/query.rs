@@ -1,4 +1,4 @@
-//! Queries of secondary indexes.
+//! Defines queries of secondary indexes.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub struct IndexEntry {
 pub struct Page {
     /// The entries, at most [`page_size`](Query::page_size) of them.
     pub entries: Vec<IndexEntry>,
-    /// Pass this to [`Query::page`] to read the next page. `None`: this is the last page.
+    /// The argument of [`Query::page`] for the next page. `None`: this is the last page.
     pub continuation: Option<Continuation>,
 }
 

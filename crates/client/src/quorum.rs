@@ -1,4 +1,4 @@
-//! Quorums, and their encoding in the protocol.
+//! Defines quorums, and their encoding in the protocol.
 
 /// The number of a key's N replicas that must respond to a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

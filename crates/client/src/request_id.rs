@@ -1,4 +1,4 @@
-//! Ids for writes.
+//! Defines ids for writes.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! TLS connections to the nodes.
+//! Implements TLS connections to the nodes.
 
 use std::path::Path;
 use std::sync::Arc;

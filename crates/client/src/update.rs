@@ -1,4 +1,4 @@
-//! Updates of a value: read, change, write.
+//! Implements updates of a value: read, change, write.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! The interface between the core and its driver: [`Input`], [`Output`], and the caller's [`Outbox`].
+//! Defines the interface between the core and its driver: [`Input`], [`Output`], and the caller's [`Outbox`].
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -34,24 +34,24 @@ pub enum Input {
 /// Everything that a node can ask its driver to do.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// Send a response to a client.
+    /// The driver must send a response to a client.
     Reply(ClientReply),
-    /// Send a response to an operator.
+    /// The driver must send a response to an operator.
     AdminReply(AdminReply),
-    /// Use this contact for `node` from now on.
+    /// The driver must use this contact for `node` from now on.
     Contact { node: NodeId, contact: Contact },
-    /// Send a message to a peer. The message may be lost.
+    /// The driver must send a message to a peer. The message may be lost.
     Send { to: NodeId, message: Message },
-    /// Execute a storage request.
+    /// The driver must execute a storage request.
     Storage(StorageRequest),
-    /// Report an event to operators and tests.
+    /// The driver must report an event to operators and tests.
     Event(Event),
-    /// Put the store aside, and restart this node on an empty one. The present store is an old copy: this is its boot
-    /// `number`, but peers have seen the later boot `seen`. The store may contain data that was deleted and reaped
-    /// everywhere since the copy was made. From now on, the node ignores all inputs. No acknowledged write is lost by
-    /// this: the other homes hold them, as after the loss of a disk.
+    /// The driver must put the store aside, and restart this node on an empty one. The present store is an old copy:
+    /// this is its boot `number`, but peers have seen the later boot `seen`. The store may contain data that was
+    /// deleted and reaped everywhere since the copy was made. From now on, the node ignores all inputs. No acknowledged
+    /// write is lost by this: the other homes hold them, as after the loss of a disk.
     StartOver { seen: u64, number: u64 },
-    /// Send a part of a listing to a client, or the reason why there is none.
+    /// The driver must send a part of a listing to a client, or the reason why there is none.
     Coverage(CoverageReply),
 }
 
@@ -97,14 +97,14 @@ pub struct ClientRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientOp {
-    /// Read the key.
+    /// A request to read the key.
     Get(ReadOptions),
-    /// Write the key, or delete it with [`Value::Tombstone`].
+    /// A request to write the key, or delete it with [`Value::Tombstone`].
     Put { context: Context, value: Value, options: WriteOptions },
-    /// Change a data type, or create it. The coordinator applies the change to its own copy, so the client does not
-    /// have to read the key first. The change removes only what the versions in `context` contain. If some of them have
-    /// not arrived at the coordinator yet, their content is removed when they arrive. `None`: the change removes what it
-    /// finds on the coordinator.
+    /// A request to change a data type, or create it. The coordinator applies the change to its own copy, so the client
+    /// does not have to read the key first. The change removes only what the versions in `context` contain. If some of
+    /// them have not arrived at the coordinator yet, their content is removed when they arrive. `None`: the change
+    /// removes what it finds on the coordinator.
     Update { op: Op, context: Option<Context>, options: WriteOptions },
 }
 
@@ -117,27 +117,27 @@ pub struct AdminRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AdminOp {
-    /// Stage a change of one node.
+    /// A request to stage a change of one node.
     Stage { node: NodeId, change: Change },
-    /// Discard all staged changes.
+    /// A request to discard all staged changes.
     Clear,
-    /// Return what a commit would do.
+    /// A request to return what a commit would do.
     Plan,
-    /// Commit the staged changes, unless the plan differs from the one that the operator was shown. `None`: commit them
-    /// anyway.
+    /// A request to commit the staged changes, unless the plan differs from the one that the operator was shown.
+    /// `None`: they are committed anyway.
     Commit { shown: Option<Plan> },
-    /// Set properties of a bucket. Properties that are not listed stay as they are.
+    /// A request to set properties of a bucket. Properties that are not listed stay as they are.
     SetProps { bucket: Bucket, props: Props },
-    /// Reset the properties of a bucket to the defaults.
+    /// A request to reset the properties of a bucket to the defaults.
     ResetProps { bucket: Bucket },
-    /// Create a bucket type.
+    /// A request to create a bucket type.
     CreateType { name: Vec<u8>, props: Props },
-    /// Activate a bucket type, so that clients can use it. This cannot be undone.
+    /// A request to activate a bucket type, so that clients can use it. This cannot be undone.
     ActivateType { name: Vec<u8> },
-    /// Set properties of an active bucket type. Properties that are not listed stay as they are.
+    /// A request to set properties of an active bucket type. Properties that are not listed stay as they are.
     SetTypeProps { name: Vec<u8>, props: Props },
-    /// Change the metadata that all nodes store for their drivers. `None` removes an entry. Either all changes are
-    /// applied, or none.
+    /// A request to change the metadata that all nodes store for their drivers. `None` removes an entry. Either all
+    /// changes are applied, or none.
     SetMetadata { changes: Vec<(Vec<u8>, Option<MetadataValue>)> },
 }
 
@@ -154,9 +154,9 @@ pub struct AdminReply {
 pub struct ReadOptions {
     /// The number of replicas that must reply.
     pub r: Quorum,
-    /// The number of homes among them. `None`: use the bucket's value. With a count of 0, no home is required.
+    /// The number of homes among them. `None`: the bucket's value applies. With a count of 0, no home is required.
     pub pr: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: use the bucket's value. This acts as a second R.
+    /// The number of distinct nodes among them. `None`: the bucket's value applies. This acts as a second R.
     pub node_confirms: Option<u8>,
     /// This is true if a "not found" from a home counts towards R. `None`: the bucket's value applies.
     pub notfound_ok: Option<bool>,
@@ -165,7 +165,7 @@ pub struct ReadOptions {
     pub basic_quorum: Option<bool>,
     /// This is true if fallbacks may reply for homes.
     pub sloppy: bool,
-    /// The number of homes of the key. `None`: use the bucket's value, which is also the maximum.
+    /// The number of homes of the key. `None`: the bucket's value applies, which is also the maximum.
     pub n: Option<u8>,
 }
 
@@ -188,17 +188,17 @@ impl Default for ReadOptions {
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
-    /// The number of homes among them. `None`: use the bucket's value. With a count of 0, no home is required.
+    /// The number of homes among them. `None`: the bucket's value applies. With a count of 0, no home is required.
     pub pw: Option<Quorum>,
-    /// The number of replicas that must store the write durably. `None`: use the bucket's value. With a count of 0,
+    /// The number of replicas that must store the write durably. `None`: the bucket's value applies. With a count of 0,
     /// there is no such condition. Every acknowledgement here means a durable copy, so this acts as a second W.
     pub dw: Option<Quorum>,
-    /// The number of distinct nodes among them. `None`: use the bucket's value. This also acts as a second W.
+    /// The number of distinct nodes among them. `None`: the bucket's value applies. This also acts as a second W.
     pub node_confirms: Option<u8>,
     /// This is true if fallbacks may store the write for homes. If not, the put needs W homes, and only the coordinator
     /// stores hints.
     pub sloppy: bool,
-    /// The number of homes of the key. `None`: use the bucket's value, which is also the maximum.
+    /// The number of homes of the key. `None`: the bucket's value applies, which is also the maximum.
     pub n: Option<u8>,
     /// A condition for the write. **The check is not atomic**: the coordinator first runs a get with the default R,
     /// then the put. If two clients send such puts at the same time, both gets can come before both puts, and then both

@@ -20,7 +20,6 @@ impl CanonicalBytes {
         &self.0
     }
 
-    /// Keeps only the first `len` bytes.
     pub(crate) fn truncate(&mut self, len: usize) {
         self.0.truncate(len);
     }

@@ -1,4 +1,4 @@
-//! The configuration of a node ([`Config`]), and the facts about one start of its store ([`Boot`]).
+//! Defines the configuration of a node ([`Config`]), and the facts about one start of its store ([`Boot`]).
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -271,7 +271,7 @@ impl core::error::Error for ConfigError {}
 /// The driver's information about this start of the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
-    /// Identifies the data directory.
+    /// The id of the data directory.
     pub store: StoreId,
     /// The number of times that the store has been opened. The driver increments and syncs it before it creates the
     /// node.

@@ -1,4 +1,4 @@
-//! Listings: queries over many keys. They list the keys of a bucket, the buckets of a type, or the entries of an index.
+//! Listings are queries over many keys. They list the keys of a bucket, the buckets of a type, or the entries of an index.
 //!
 //! No single node has all the data. The coordinator ([`Input::Coverage`](crate::Input::Coverage)) therefore selects a
 //! *cover*: a few nodes that together are a home of every partition. Each node sends its entries page by page, in
@@ -150,7 +150,7 @@ pub struct CoverageRequest {
 pub enum CoverageOp {
     Begin(Box<Listing>),
     Next,
-    /// End the listing, because the client no longer waits for it.
+    /// A request to end the listing, because the client no longer waits for it.
     Cancel,
 }
 
@@ -216,9 +216,9 @@ impl core::error::Error for CoverageError {}
 /// The coordinator of a listing chooses `op`, and the reply repeats it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CoverageMessage {
-    /// Asks a node for a page. The keys in question have `n` homes.
+    /// A request to a node for a page. The keys in question have `n` homes.
     Ask { op: OpId, n: u8, scan: Box<Scan> },
-    /// Contains the page, or the reason why there is none.
+    /// The page, or the reason why there is none.
     Answer { op: OpId, result: Result<EntryPage, Refusal> },
 }
 

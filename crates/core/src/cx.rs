@@ -1,4 +1,4 @@
-//! The state that all state machines of a node share, and the context in which they handle one input.
+//! Defines the state that all state machines of a node share, and the context in which they handle one input.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

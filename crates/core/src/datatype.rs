@@ -1,4 +1,4 @@
-//! Data types: values whose concurrent versions merge automatically, so that clients never have to reconcile siblings.
+//! Data types are values whose concurrent versions merge automatically, so that clients never have to reconcile siblings.
 //!
 //! A [`DataType`] is a state-based CRDT, as described by Almeida, Shoker and Baquero ("Delta state replicated data
 //! types", 2018, section 7), and as implemented in Riak's `riak_dt`. Every element carries the [`Dot`] under which it

@@ -1,4 +1,4 @@
-//! All timers of a node, ordered by time. The driver sees only the earliest one.
+//! Keeps all timers of a node, ordered by time. The driver sees only the earliest one.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -75,7 +75,6 @@ impl Deadlines {
         }
     }
 
-    /// Removes and returns the earliest timer, if it is due.
     pub fn pop_due(&mut self, now: Instant) -> Option<Timer> {
         let &(at, timer) = self.first().filter(|(at, _)| *at <= now)?;
         self.disarm(at, timer);

@@ -1,5 +1,5 @@
-//! Planted bugs: real bugs of Dynamo-family systems. Each one changes the behaviour exactly where the correct code
-//! prevents the bug.
+//! Defines the planted bugs, which are real bugs of Dynamo-family systems. Each one changes the behaviour exactly where
+//! the correct code prevents the bug.
 //!
 //! Only the simulator can set a planted bug, at run time. A real node has no setting for it.
 

@@ -1,5 +1,5 @@
-//! The names of public items in earlier releases, so that programs for these releases still compile. New code uses the
-//! present names.
+//! Defines the names of public items in earlier releases, so that programs for these releases still compile. New code
+//! uses the present names.
 //!
 //! Rename a tuple struct or an enum with `pub use`, because a type alias supports neither the constructor nor
 //! `use Enum::Variant`. The compiler does not warn about the use of such a name.
@@ -83,7 +83,7 @@ pub use crate::datatype::RemovalTarget as Removed;
 pub use crate::membership::MetadataValue as Opaque;
 
 impl Condition {
-    /// The former name of [`unmet`](Self::unmet).
+    /// This is the former name of [`unmet`](Self::unmet).
     #[deprecated(note = "renamed to `unmet`")]
     pub fn unfit(&self, read: &Answer) -> Option<UnmetCondition> {
         self.unmet(read)
@@ -91,7 +91,7 @@ impl Condition {
 }
 
 impl Config {
-    /// The former name of [`effective_props`](Self::effective_props).
+    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self) -> EffectiveProps {
         self.effective_props()
@@ -99,13 +99,13 @@ impl Config {
 }
 
 impl Status<'_> {
-    /// The former name of [`effective_props`](Self::effective_props).
+    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, bucket: &Bucket) -> EffectiveProps {
         self.effective_props(bucket)
     }
 
-    /// The former name of [`effective_props_of_type`](Self::effective_props_of_type).
+    /// This is the former name of [`effective_props_of_type`](Self::effective_props_of_type).
     #[deprecated(note = "renamed to `effective_props_of_type`")]
     pub fn rules_of_type(&self, name: &[u8]) -> EffectiveProps {
         self.effective_props_of_type(name)
@@ -113,37 +113,37 @@ impl Status<'_> {
 }
 
 impl Cluster {
-    /// The former name of [`effective_props`](Self::effective_props).
+    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props(key, defaults)
     }
 
-    /// The former name of [`effective_props_of`](Self::effective_props_of).
+    /// This is the former name of [`effective_props_of`](Self::effective_props_of).
     #[deprecated(note = "renamed to `effective_props_of`")]
     pub fn rules_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props_of(bucket, defaults)
     }
 
-    /// The former name of [`effective_props_of_type`](Self::effective_props_of_type).
+    /// This is the former name of [`effective_props_of_type`](Self::effective_props_of_type).
     #[deprecated(note = "renamed to `effective_props_of_type`")]
     pub fn rules_of_type(&self, name: &[u8], defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props_of_type(name, defaults)
     }
 
-    /// The former name of [`missing_partitions`](Self::missing_partitions).
+    /// This is the former name of [`missing_partitions`](Self::missing_partitions).
     #[deprecated(note = "renamed to `missing_partitions`")]
     pub fn to_receive(&self, node: NodeId) -> Vec<(Partition, Vec<NodeId>)> {
         self.missing_partitions(node)
     }
 
-    /// The former name of [`remaining_nodes`](Self::remaining_nodes).
+    /// This is the former name of [`remaining_nodes`](Self::remaining_nodes).
     #[deprecated(note = "renamed to `remaining_nodes`")]
     pub fn there(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.remaining_nodes()
     }
 
-    /// The former name of [`new_node`](Self::new_node).
+    /// This is the former name of [`new_node`](Self::new_node).
     #[deprecated(note = "renamed to `new_node`")]
     pub fn unheard(ring: &Ring, n: u8) -> Self {
         Self::new_node(ring, n)
@@ -151,7 +151,7 @@ impl Cluster {
 }
 
 impl LastBoot {
-    /// The former name of [`includes`](Self::includes).
+    /// This is the former name of [`includes`](Self::includes).
     #[deprecated(note = "renamed to `includes`")]
     pub fn is(&self, own: &Self) -> bool {
         self.includes(own)
@@ -159,7 +159,7 @@ impl LastBoot {
 }
 
 impl Siblings {
-    /// The former name of [`visible`](Self::visible).
+    /// This is the former name of [`visible`](Self::visible).
     #[deprecated(note = "renamed to `visible`")]
     pub fn shown(&self, policy: Policy) -> Self {
         self.visible(policy)

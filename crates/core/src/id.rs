@@ -1,4 +1,4 @@
-//! Identifiers of nodes, stores, clusters, operations and requests.
+//! Defines identifiers of nodes, stores, clusters, operations and requests.
 
 use core::fmt;
 

@@ -1,4 +1,4 @@
-//! The full key of a value: bucket type, bucket and key, with the position on the ring.
+//! Defines the full key of a value: bucket type, bucket and key, with the position on the ring.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

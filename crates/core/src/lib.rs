@@ -1,5 +1,5 @@
-//! The protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on Amazon's Dynamo (SOSP
-//! 2007). The core is a single state machine without I/O.
+//! Implements the protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on Amazon's
+//! Dynamo (SOSP 2007). The core is a single state machine without I/O.
 //!
 //! # The contract
 //!

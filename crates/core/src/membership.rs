@@ -1,5 +1,5 @@
-//! Cluster membership and partition ownership, and how all nodes come to agree on them (section 4.8 of the Dynamo
-//! paper).
+//! Manages cluster membership and partition ownership, so that all nodes come to agree on them (section 4.8 of the
+//! Dynamo paper).
 
 mod backup_restore;
 mod cluster;

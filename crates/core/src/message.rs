@@ -1,4 +1,4 @@
-//! The messages between nodes. Each conversation has its own type.
+//! Defines the messages between nodes. Each conversation has its own type.
 
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::boundary::{Answer, ClientError};
@@ -41,16 +41,17 @@ pub enum Message {
 /// A message between a coordinator and a replica. The replica copies the coordinator's `op` to its reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaMessage {
-    /// Asks the replica for its versions of a key.
+    /// A request to the replica for its versions of a key.
     Read { op: OpId, key: Key },
-    /// Contains the versions that the sender holds. If there are none, it does not have the key.
+    /// The versions that the sender holds. If there are none, it does not have the key.
     ReadReply { op: OpId, result: Result<Siblings, ReplicaError> },
-    /// Asks the receiver to store the complete state after a write durably. It is not just the write itself, so
-    /// messages that arrive in a different order cannot hide an earlier dot. If the receiver is a fallback, `owed` is
-    /// the home that it replaces, and the receiver also stores a hint for this home. The receiver refuses the write if
-    /// its own [fence](crate::membership::Cluster::fence) is higher than the one that the sender had when it sent this.
+    /// The sender asks the receiver to store the complete state after a write durably. It is not just the write itself,
+    /// so messages that arrive in a different order cannot hide an earlier dot. If the receiver is a fallback, `owed`
+    /// is the home that it replaces, and the receiver also stores a hint for this home. The receiver refuses the write
+    /// if its own [fence](crate::membership::Cluster::fence) is higher than the one that the sender had when it sent
+    /// this.
     Write { op: OpId, key: Key, siblings: Siblings, owed: Option<NodeId>, fence: u64 },
-    /// Asks whether the receiver durably holds exactly this state. The receiver replies with `WriteReply` or `Held`.
+    /// The sender asks whether the receiver durably holds exactly this state. The receiver replies with `WriteReply` or `Held`.
     Confirm { op: OpId, key: Key, digest: Digest },
     /// The reply to `Write` and `Confirm`. Success means that the sender durably holds the state.
     WriteReply { op: OpId, result: Result<(), ReplicaError> },
@@ -59,11 +60,11 @@ pub enum ReplicaMessage {
     /// after a restart if its store has lost data. A node that does not know how much its store holds sends a
     /// `WriteReply` instead.
     Held { op: OpId, mark: StoreMark },
-    /// Asks for the versions of a key, as `Read` does. If the values take at least `digest_reply_bytes_min` bytes,
-    /// their digest is enough. Earlier releases read this message as a `Read`.
+    /// The sender asks for the versions of a key, as `Read` does. If the values take at least `digest_reply_bytes_min`
+    /// bytes, their digest is enough. Earlier releases read this message as a `Read`.
     ReadDigest { op: OpId, key: Key, digest_reply_bytes_min: u64 },
-    /// Contains only the digest of the versions that the sender holds. There is at least one. Only the sender of a
-    /// `ReadDigest` gets this.
+    /// A reply that contains only the digest of the versions that the sender holds. There is at least one. Only the
+    /// sender of a `ReadDigest` gets this.
     DigestReply { op: OpId, digest: Digest },
 }
 
@@ -113,7 +114,7 @@ pub enum ReplicaError {
 /// copies the forwarder's `op` to its replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ForwardMessage {
-    /// Asks the receiver to coordinate a put.
+    /// The sender asks the receiver to coordinate a put.
     Request {
         op: OpId,
         /// The client's request id. It stays the same, however often the put is forwarded.
@@ -137,13 +138,13 @@ pub enum ForwardMessage {
 /// its replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AntiEntropyMessage {
-    /// Asks which of at most [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the partition's tree have
-    /// other hashes on the receiver than on the leader.
+    /// The leader asks which of at most [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the
+    /// partition's tree have other hashes on the receiver than on the leader.
     Compare { op: OpId, partition: Partition, nodes: Vec<(TreeNode, TreeHash)> },
     /// The reply to `Compare`.
     Differ { op: OpId, nodes: Vec<TreeNode> },
-    /// Lists all keys that the leader holds in at most [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP) leaves
-    /// of the tree, each with the digest of its state, and asks which of them differ on the receiver.
+    /// The leader lists all keys that it holds in at most [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP)
+    /// leaves of the tree, each with the digest of its state, and asks which of them differ on the receiver.
     Keys { op: OpId, partition: Partition, leaves: Vec<Leaf>, keys: Vec<(Key, Digest)> },
     /// The reply to `Keys`: the keys whose states differ, or which only one of the two homes holds.
     KeysDiffer { op: OpId, keys: Vec<Key> },
@@ -152,14 +153,14 @@ pub enum AntiEntropyMessage {
 /// A message between any two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipMessage {
-    /// Contains the digest of the sender's cluster state. A receiver with another digest replies with its state.
+    /// The digest of the sender's cluster state. A receiver with another digest replies with its state.
     /// `ready` is true if the sender takes part in the cluster.
     Digest { digest: ClusterDigest, ready: bool },
     /// The sender's cluster state.
     State { cluster: Arc<Cluster>, ready: bool },
-    /// Contains the same fields as `Digest`, and three more. `whole` is true if the sender also holds all the data that
-    /// it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers of the receiver's
-    /// store.
+    /// A message with the same fields as `Digest`, and three more. `whole` is true if the sender also holds all the
+    /// data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers of the
+    /// receiver's store.
     Greeting { digest: ClusterDigest, ready: bool, whole: bool, mine: StoreMark, yours: Option<StoreMark> },
     /// A peer has rejected the connection of this node, because the peer accepts another boot of this node
     /// ([`PeerAdmission`](crate::membership::PeerAdmission)). The node's own driver creates this message on behalf of
@@ -171,15 +172,15 @@ pub enum MembershipMessage {
 /// copy it to their replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ReapMessage {
-    /// Asks whether the receiver holds exactly the tombstones with these digests. A node that is not a home of a key
-    /// must hold nothing for it. The receiver may agree only if its own fence is at least as high as `fence`, and saved
-    /// on its disk. From then on, the receiver refuses all writes that were sent with a lower fence.
+    /// The sender asks whether the receiver holds exactly the tombstones with these digests. A node that is not a home
+    /// of a key must hold nothing for it. The receiver may agree only if its own fence is at least as high as `fence`,
+    /// and saved on its disk. From then on, the receiver refuses all writes that were sent with a lower fence.
     Ask { op: OpId, keys: Vec<(Key, Digest)>, fence: u64 },
     /// The reply to `Ask`. The sender agrees for these keys, and has no operation in progress that could send older
     /// states of them. None of its earlier messages about these keys has a higher fence than `fence`.
     Agree { op: OpId, keys: Vec<Key>, fence: u64 },
-    /// Asks the receiver to delete the tombstones with these digests. A tombstone remains if the receiver's state of
-    /// its key has changed.
+    /// The sender asks the receiver to delete the tombstones with these digests. A tombstone remains if the receiver's
+    /// state of its key has changed.
     Drop { keys: Vec<(Key, Digest)> },
 }
 

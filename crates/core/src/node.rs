@@ -191,7 +191,7 @@ impl<'a> Status<'a> {
         self.node.machines.listings.running()
     }
 
-    /// Returns the number of storage requests in flight.
+    /// Returns the number of storage requests that this node has sent to the store and still waits for.
     pub fn storage_in_flight(&self) -> usize {
         self.node.env.pending_storage.in_flight()
     }

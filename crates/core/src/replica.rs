@@ -1,4 +1,4 @@
-//! The records of a node, and the state machines that serve, deliver, repair and delete them.
+//! Implements the records of a node, and the state machines that serve, deliver, repair and delete them.
 
 #[cfg(test)]
 mod forwarded_write_laws;

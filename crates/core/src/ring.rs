@@ -1,4 +1,4 @@
-//! The ring: the token space, its partitions, and the nodes that own them.
+//! Defines the ring: the token space, its partitions, and the nodes that own them.
 //!
 //! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, whose number is fixed when
 //! the cluster is created. In the paper, the homes of a key follow from the order of the partitions' owners. Here, the

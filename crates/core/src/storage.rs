@@ -1,4 +1,4 @@
-//! The interface to the store. The core sends requests, and the store returns completions in any order, or never.
+//! Defines the interface to the store. The core sends requests, and the store returns completions in any order, or never.
 //!
 //! Every store must keep this contract:
 //!
@@ -41,29 +41,29 @@ pub struct StorageRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum StorageOp {
-    /// Reads the versions of one key.
+    /// The store reads the versions of one key.
     Read { key: Key },
-    /// Runs [`Update::apply`] on the record of one key.
+    /// The store runs [`Update::apply`] on the record of one key.
     Apply { key: Key, update: Update },
-    /// Lists the keys after `after` that have a hint for `home`, in key order. The store may end the list early, as soon as
-    /// the values have [`HINT_PAGE_BYTES_MAX`] bytes.
+    /// The store lists the keys after `after` that have a hint for `home`, in key order. The store may end the list
+    /// early, as soon as the values have [`HINT_PAGE_BYTES_MAX`] bytes.
     ScanHints { home: NodeId, after: Option<Key>, limit: u32 },
-    /// Returns the hashes of some nodes of a partition's [`MerkleTree`](crate::anti_entropy::MerkleTree). The tree must
-    /// match the stored records at all times.
+    /// The store returns the hashes of some nodes of a partition's [`MerkleTree`](crate::anti_entropy::MerkleTree). The
+    /// tree must match the stored records at all times.
     TreeHashes { partition: Partition, nodes: Vec<TreeNode> },
-    /// Lists the stored keys in some leaves of a partition.
+    /// The store lists the stored keys in some leaves of a partition.
     LeafKeys { partition: Partition, leaves: Vec<Leaf> },
-    /// Reads a page of a partition's records after `after`, in key order. Records with hints are left out.
+    /// The store reads a page of a partition's records after `after`, in key order. Records with hints are left out.
     ScanPartition { partition: Partition, after: Option<Key>, limit: u32 },
-    /// Reads a page of the records without hints after `after` that contain only tombstones, in key order.
+    /// The store reads a page of the records without hints after `after` that contain only tombstones, in key order.
     ScanTombstones { after: Option<Key>, limit: u32 },
-    /// Returns the digest of each key's versions, and whether the key has hints.
+    /// The store returns the digest of each key's versions, and whether the key has hints.
     Names { keys: Vec<Key> },
-    /// Saves the cluster's state, and replaces the one saved before.
+    /// The store saves the cluster's state, and replaces the one saved before.
     SaveCluster { cluster: Arc<Cluster> },
-    /// Lists the partitions that have at least one record.
+    /// The store lists the partitions that have at least one record.
     Occupied,
-    /// Reads a page of the stored keys, buckets or index entries. Keys that have only tombstones are left out.
+    /// The store reads a page of the stored keys, buckets or index entries. Keys that have only tombstones are left out.
     Scan { scan: Box<Scan> },
 }
 

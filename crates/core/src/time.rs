@@ -1,4 +1,4 @@
-//! Points in time. The core has no clock: the driver passes the time with each input.
+//! Defines points in time. The core has no clock: the driver passes the time with each input.
 
 use core::ops::{Add, Sub};
 use core::time::Duration;

@@ -1,4 +1,4 @@
-//! The versions of one key, and the functions that decide which versions survive.
+//! Defines the versions of one key, and the functions that decide which versions survive.
 //!
 //! Each version has a [`Dot`] and a causal past. Together they are a dotted version vector. A version is dropped only
 //! because the past of another version *contains its dot*, and a past contains only what the writer's [`Context`]

@@ -1,5 +1,5 @@
-//! The format of the frames. After a `kill -9` at any byte, all complete frames can be read. Changes to a frame are
-//! detected.
+//! Defines the format of the frames. After a `kill -9` at any byte, all complete frames can be read. Changes to a frame
+//! are detected.
 
 use bytes::Bytes;
 
@@ -23,7 +23,6 @@ const UNCOMPRESSED_FRAMES: u8 = 15;
 /// Smaller frames are always compressed. That costs little, and says little about the frames that follow.
 const LARGE_FRAME_BYTES: usize = 16 << 10;
 
-/// Returns `plain` as a frame.
 pub fn frame(plain: &[u8]) -> Vec<u8> {
     FrameEncoder::default().frame(plain).to_vec()
 }

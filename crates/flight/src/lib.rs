@@ -1,5 +1,5 @@
-//! The flight recorder. It records everything that happens to a node, with the exact times, in a limited space on the
-//! disk. A recorded boot can be executed again, to show that the core does the same again.
+//! Implements the flight recorder. It records everything that happens to a node, with the exact times, in a limited
+//! space on the disk. A recorded boot can be executed again, to show that the core does the same again.
 //!
 //! The core is a function of its settings, its [`Boot`](cartwheel_core::Boot) (which includes the seed), and the
 //! sequence of `(now, input)`. So these are recorded. Of the outputs, only a digest is recorded after each input. The

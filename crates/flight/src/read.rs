@@ -31,10 +31,10 @@ pub enum SegmentError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Item {
     Input(u64, Box<RecordedInput>),
-    /// Describes a damaged frame, in one line. The later frames can still be read.
+    /// A description of a damaged frame, in one line. The later frames can still be read.
     Damage(String),
-    /// Describes lost bytes at the end of the segment, in one line. The cause is a torn frame, as after a `kill -9`, or
-    /// a damaged length.
+    /// A description of lost bytes at the end of the segment, in one line. The cause is a torn frame, as after a `kill
+    /// -9`, or a damaged length.
     Torn(String),
 }
 

@@ -1,4 +1,4 @@
-//! The part of the recorder in the node. It collects the inputs, and never waits for the disk.
+//! Implements the part of the recorder in the node. It collects the inputs, and never waits for the disk.
 
 use std::io;
 use std::path::Path;

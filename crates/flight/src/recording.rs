@@ -27,7 +27,6 @@ pub struct BootRecording {
 }
 
 impl BootRecording {
-    /// Returns the directory that contains the segments.
     pub fn directory(&self) -> Option<&Path> {
         self.segments.first()?.parent()
     }
@@ -38,7 +37,7 @@ pub struct RecordingSet {
     /// The boots, sorted by node. Those in one directory have the order in which they were recorded. The clock can have
     /// been set back in between.
     pub boots: Vec<BootRecording>,
-    /// Describes each segment and subdirectory that cannot be read, in one line.
+    /// A description of each segment and subdirectory that cannot be read, in one line.
     pub unreadable: Vec<String>,
 }
 

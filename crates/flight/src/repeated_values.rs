@@ -1,5 +1,6 @@
-//! Values that occur several times in a segment. A node sees most values more than once: when a client writes them, when
-//! its store has merged them, and at each get. A segment contains each large value once; later it contains only the hash.
+//! Handles values that occur several times in a segment. A node sees most values more than once: when a client writes
+//! them, when its store has merged them, and at each get. A segment contains each large value once; later it contains
+//! only the hash.
 //!
 //! If the part with the value is damaged, later occurrences are read as [redacted](crate::redact) values.
 

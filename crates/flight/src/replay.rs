@@ -28,7 +28,7 @@ pub struct ReplayStep<'a> {
 /// The first input with other outputs than in the recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Difference {
-    /// The number of the input. `None`: the start of the boot.
+    /// The number of the input. `None`: the outputs differ at the start of the boot.
     pub index: Option<u64>,
     pub now: Now,
     /// The input, in the debug format of the core.
@@ -53,8 +53,8 @@ pub struct Outcome {
     /// This is true if the recording ends with the input at which the core panicked: the recorded node has panicked
     /// there too.
     pub is_cut_short: bool,
-    /// Describes each problem in one line, for example a part that is missing or cannot be read. The inputs after a
-    /// missing part were read, but not executed.
+    /// A description of each problem in one line, for example a part that is missing or cannot be read. The inputs
+    /// after a missing part were read, but not executed.
     pub notes: Vec<String>,
 }
 

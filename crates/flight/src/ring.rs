@@ -1,4 +1,4 @@
-//! The segments in a directory. Only the newest ones are kept, in a limited space.
+//! Manages the segments in a directory. Only the newest ones are kept, in a limited space.
 
 use std::collections::VecDeque;
 use std::fs;

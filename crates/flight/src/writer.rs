@@ -1,4 +1,4 @@
-//! The part of the recorder on its own thread. It writes frames to segments.
+//! Implements the part of the recorder on its own thread. It writes frames to segments.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,5 +1,5 @@
-//! A small HTTP/1.1 client for nodes. The `cartwheel` command uses it, and so do the test runs on real nodes and on
-//! simulated machines.
+//! Implements a small HTTP/1.1 client for nodes. The `cartwheel` command uses it, and so do the test runs on real nodes
+//! and on simulated machines.
 
 mod versions;
 

@@ -1,4 +1,4 @@
-//! The formats of segment headers and frames.
+//! Defines the formats of segment headers and frames.
 
 use alloc::vec::Vec;
 

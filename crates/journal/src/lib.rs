@@ -1,4 +1,4 @@
-//! The journal of the store. It keeps batches of bytes safe from every failure that a correct disk may have.
+//! Implements the journal of the store. It keeps batches of bytes safe from every failure that a correct disk may have.
 //!
 //! [`Journal`] writes and reads the batches. It accesses its files through the trait [`Files`]. The store implements this trait with a
 //! directory, the simulator with simulated disks, and [`simulated_disk`] with a directory in memory that can lose power.

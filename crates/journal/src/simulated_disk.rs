@@ -1,4 +1,4 @@
-//! A directory in memory that can lose power, and whose disk can fail, fill up and damage data.
+//! Simulates a directory in memory that can lose power, and whose disk can fail, fill up and damage data.
 //!
 //! The directory remembers all changes since the last syncs, in order. [`Directory::after_power_cut`] returns a directory as the next start
 //! could find it. It contains everything that was synced, and those other changes that a [`PowerCut`] lets survive.

@@ -1,5 +1,5 @@
-//! A timer that wakes a thread while it waits for its sockets. It has a precision of microseconds. The timeout of `epoll` has a precision
-//! of milliseconds, which is longer than most requests take.
+//! Implements a timer that wakes a thread while it waits for its sockets. It has a precision of microseconds. The
+//! timeout of `epoll` has a precision of milliseconds, which is longer than most requests take.
 
 #[cfg(target_os = "linux")]
 mod timer {

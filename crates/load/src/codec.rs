@@ -18,7 +18,7 @@ pub(crate) enum Request {
     Get {
         key: Bytes,
     },
-    /// Asks whether a record exists, and for its context.
+    /// The client asks whether a record exists, and for its context.
     Head {
         key: Bytes,
     },

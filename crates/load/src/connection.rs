@@ -1,4 +1,4 @@
-//! A connection to a node, with its send and receive buffers and its unanswered requests.
+//! Implements a connection to a node, with its send and receive buffers and its unanswered requests.
 
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};

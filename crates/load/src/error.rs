@@ -1,4 +1,4 @@
-//! The errors that prevent a result.
+//! Defines the errors that prevent a result.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -1,4 +1,4 @@
-//! Operations and their requests. Some operations read a record before they write it.
+//! Defines operations and their requests. Some operations read a record before they write it.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub(crate) struct Operation {
 
 #[derive(Clone, Debug)]
 pub(crate) enum Work {
-    /// Writes each record once. If `may_exist` is true, the generator first checks whether the record exists.
+    /// The generator writes each record once. If `may_exist` is true, the generator first checks whether the record exists.
     Load {
         may_exist: bool,
     },

@@ -1,4 +1,4 @@
-//! The settings of a run.
+//! Defines the settings of a run.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The report of a run, as text and as JSON.
+//! Defines the report of a run, as text and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;

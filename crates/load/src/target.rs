@@ -1,4 +1,4 @@
-//! The nodes that the load generator sends requests to.
+//! Defines the nodes that the load generator sends requests to.
 
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};

@@ -1,4 +1,4 @@
-//! The events that a run reports.
+//! Defines the events that a run reports.
 
 pub type EventHandler<'a> = &'a dyn Fn(Event);
 

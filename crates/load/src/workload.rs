@@ -1,4 +1,4 @@
-//! The mix of operations, given by the name of a YCSB workload or as shares.
+//! Defines the mix of operations, given by the name of a YCSB workload or as shares.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,11 +14,11 @@ use crate::keys::Popularity;
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
     Read,
-    /// Overwrites an existing record, with the context that the client saw last.
+    /// The client overwrites an existing record, with the context that the client saw last.
     Update,
     Insert,
     Scan,
-    /// Reads a record, then overwrites it with the context of that read.
+    /// The client reads a record, then overwrites it with the context of that read.
     Modify,
 }
 

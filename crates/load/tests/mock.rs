@@ -1,4 +1,4 @@
-//! Short runs against a mock node. The report must match the requests that the node received.
+//! Tests short runs against a mock node. The report must match the requests that the node received.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -62,7 +62,6 @@ impl Mock {
     }
 }
 
-/// Serves one connection until it ends.
 fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
     let (mut incoming, mut buffer) = (BytesMut::new(), [0; 4_096]);
     while let Ok(bytes @ 1..) = stream.read(&mut buffer) {

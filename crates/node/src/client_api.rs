@@ -1,5 +1,5 @@
-//! The common part of the servers for HTTP (`http`) and protocol buffers (`pb`): the limits for requests, the requests to the
-//! server task, and the log of refusals.
+//! Implements the common part of the servers for HTTP (`http`) and protocol buffers (`pb`): the limits for requests,
+//! the requests to the server task, and the log of refusals.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -36,7 +36,7 @@ pub(crate) struct ClientApi {
     pub client_calls: mpsc::Sender<ClientCall>,
     pub node_requests: mpsc::Sender<NodeRequest>,
     pub inspector: Inspector,
-    /// Allows only one task at a time to read through the whole store.
+    /// A semaphore that allows only one task at a time to read through the whole store.
     pub inspecting: Arc<Semaphore>,
     pub defaults: Defaults,
     pub node: String,

@@ -1,4 +1,4 @@
-//! The common part of client connections over HTTP and protocol buffers.
+//! Implements the common part of client connections over HTTP and protocol buffers.
 
 use std::io;
 use std::net::SocketAddr;

@@ -84,8 +84,8 @@ struct Queue {
     turn: Mutex<()>,
     /// This is true if the node can read the first request of a waiting connection. TLS would hide it.
     has_probes: bool,
-    /// Limits the additional connections that only ask for `/health` or `/ready`. Without them, an overloaded node would
-    /// seem to be dead, and its supervisor would kill it.
+    /// The limit for the additional connections that only ask for `/health` or `/ready`. Without them, an overloaded
+    /// node would seem to be dead, and its supervisor would kill it.
     probes: Arc<ConnectionLimiter>,
 }
 

@@ -1,5 +1,5 @@
-//! The cluster in the admin API: reports for operators, and the changes that operators request. This module has no side
-//! effects.
+//! Implements the cluster part of the admin API: reports for operators, and the changes that operators request. This module
+//! has no side effects.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;

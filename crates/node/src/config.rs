@@ -1,5 +1,5 @@
-//! The configuration file of a node. The file is TOML. Unknown keys are errors. Every error is a single line that names
-//! the file, the key, the problem and the allowed values.
+//! Defines the configuration file of a node. The file is TOML. Unknown keys are errors. Every error is a single line
+//! that names the file, the key, the problem and the allowed values.
 
 mod checks;
 mod environment;

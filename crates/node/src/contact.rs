@@ -1,4 +1,4 @@
-//! The addresses of a node as text, which nodes tell each other. The core passes the text on without reading it.
+//! Defines the addresses of a node as text, which nodes tell each other. The core passes the text on without reading it.
 
 use cartwheel_core::membership::Contact;
 

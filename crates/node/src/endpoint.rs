@@ -1,4 +1,4 @@
-//! The network address of a node: an IP address, or a name that is resolved for each connection.
+//! Defines the network address of a node: an IP address, or a name that is resolved for each connection.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};

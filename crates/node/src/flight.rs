@@ -1,5 +1,5 @@
-//! The node's flight recorder. It writes all inputs of the core to the directory `flight/` in the data directory. It is
-//! on by default. If the recorder fails, the node continues without it.
+//! Runs the node's flight recorder. It writes all inputs of the core to the directory `flight/` in the data directory.
+//! It is on by default. If the recorder fails, the node continues without it.
 
 use std::sync::atomic::Ordering;
 

@@ -1,4 +1,4 @@
-//! The frames on peer connections. A frame consists of these fields, all big-endian:
+//! Defines the frames on peer connections. A frame consists of these fields, all big-endian:
 //!
 //! 1. The length of the rest of the frame, as a `u32`.
 //! 2. The version, as a `u8`.

@@ -1,5 +1,5 @@
-//! The functions that first process bytes from unknown callers, for `fuzz/` and for the test that runs its corpus. None
-//! of them may panic, whatever the bytes are.
+//! Defines the functions that first process bytes from unknown callers, for `fuzz/` and for the test that runs its
+//! corpus. None of them may panic, whatever the bytes are.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

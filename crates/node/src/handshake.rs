@@ -1,5 +1,5 @@
-//! The handshake of a peer connection. It checks the names and the cluster of both nodes, and agrees on a version of
-//! the protocol.
+//! Implements the handshake of a peer connection. It checks the names and the cluster of both nodes, and agrees on a
+//! version of the protocol.
 //!
 //! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
 //! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake only the caller sends

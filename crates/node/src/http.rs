@@ -1,5 +1,5 @@
-//! The HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the API for operators (`/cartwheel/...`,
-//! see `admin`).
+//! Implements the HTTP server. It serves Riak's API, which `cartwheel-riak` parses, and the API for operators
+//! (`/cartwheel/...`, see `admin`).
 
 mod admin;
 mod body;

@@ -1,4 +1,4 @@
-//! The production node: tokio carries out what the core decides.
+//! Runs the production node: tokio carries out what the core decides.
 //!
 //! One task, the server task (`server`), owns the core's `Node`. It receives all inputs through bounded channels:
 //!

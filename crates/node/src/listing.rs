@@ -1,5 +1,5 @@
-//! The parts of a listing, for the code that renders them. Each part is requested only when it is needed. Dropping the
-//! value cancels the listing.
+//! Defines the parts of a listing, for the code that renders them. Each part is requested only when it is needed.
+//! Dropping the value cancels the listing.
 
 use cartwheel_core::coverage::{CoverageError, Entry, Listing, Part};
 use cartwheel_core::id::CallId;

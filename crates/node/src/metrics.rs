@@ -1,4 +1,4 @@
-//! The metrics for Prometheus (`/metrics`), and the statistics under Riak's names (`/stats`).
+//! Defines the metrics for Prometheus (`/metrics`), and the statistics under Riak's names (`/stats`).
 //!
 //! Client requests are counted when they end. All other metrics come from the node's [`Report`] when they are
 //! requested (see [`collector`]).

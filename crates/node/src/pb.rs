@@ -1,4 +1,4 @@
-//! The protocol buffers server. It serves Riak's binary API, which `cartwheel-riak` parses.
+//! Implements the protocol buffers server. It serves Riak's binary API, which `cartwheel-riak` parses.
 //!
 //! Each connection repeats these steps: read a frame, run the request, write the response. A client may send more
 //! requests in the meantime. They wait in the connection, so responses are sent in the order of the requests.

@@ -1,5 +1,5 @@
-//! The outgoing connection to one peer. The node opens it for the first message. If it breaks, the node opens it again
-//! for the next message.
+//! Implements the outgoing connection to one peer. The node opens it for the first message. If it breaks, the node
+//! opens it again for the next message.
 //!
 //! Messages may get lost, so no task ever waits for a peer. The queue of each peer is limited, and the node counts the
 //! messages that it drops (`queue`).

@@ -1,5 +1,5 @@
-//! The connections to all other nodes: those in the configuration, those in the cluster's state, and a few unknown
-//! nodes that have connected to this one.
+//! Manages the connections to all other nodes: those in the configuration, those in the cluster's state, and a few
+//! unknown nodes that have connected to this one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -40,7 +40,7 @@ pub(crate) struct Peers {
     links: BTreeMap<NodeId, Link>,
     pub roster: Roster,
     credentials: Arc<Credentials>,
-    /// Tells the node when a peer refuses it because another process runs under its name.
+    /// The channel that tells the node when a peer refuses it because another process runs under its name.
     peer_inputs: mpsc::Sender<PeerInput>,
     queue_max: usize,
     configured: BTreeMap<NodeId, Endpoint>,

@@ -1,5 +1,5 @@
-//! Planted bugs of the driver. Each one disables the line of code that normally prevents it. The suite under madsim
-//! must detect all of them.
+//! Defines the planted bugs of the driver. Each one disables the line of code that normally prevents it. The suite
+//! under madsim must detect all of them.
 //!
 //! Only tests can set a planted bug, as with the core's `Flaw`: the shipped node has no setting for it.
 

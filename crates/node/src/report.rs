@@ -1,4 +1,4 @@
-//! The content of `GET /cartwheel/status`, and some other reports.
+//! Defines the content of `GET /cartwheel/status`, and some other reports.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,4 @@
-//! The nodes that the cluster knows. All other callers share a few places.
+//! Tracks the nodes that the cluster knows. All other callers share a few places.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError, RwLock};

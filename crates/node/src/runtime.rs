@@ -1,5 +1,5 @@
-//! The node's access to its machine: time, randomness, and the threads or tasks that do the store's work. This is the
-//! only module that knows whether the machine is simulated.
+//! Provides the node's access to its machine: time, randomness, and the threads or tasks that do the store's work. This
+//! is the only module that knows whether the machine is simulated.
 //!
 //! With `--cfg madsim`, the crate named `tokio` is madsim's. Tasks, timers and sockets are then simulated, and the seed
 //! of the simulation determines the clocks and the randomness of the C library. This module only has to choose how the

@@ -1,4 +1,4 @@
-//! The cluster's state that this node last sent to its store. The handshake uses it to recognise nodes of another
+//! Keeps the cluster's state that this node last sent to its store. The handshake uses it to recognise nodes of another
 //! cluster.
 
 use std::sync::{Arc, PoisonError, RwLock};

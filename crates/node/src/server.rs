@@ -1,5 +1,5 @@
-//! The server task, which owns the [`Node`]. It passes inputs to the node one after another, and executes the node's
-//! outputs.
+//! Implements the server task, which owns the [`Node`]. It passes inputs to the node one after another, and executes
+//! the node's outputs.
 
 mod admin;
 mod listings;

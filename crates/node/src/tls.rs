@@ -1,4 +1,4 @@
-//! TLS for the connections with peers and with clients. Only this module reads certificates.
+//! Implements TLS for the connections with peers and with clients. Only this module reads certificates.
 //!
 //! The rest of the node sees a [`Stream`], which may be encrypted or not, and a [`Proof`] of the other side's identity.
 

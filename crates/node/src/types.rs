@@ -1,4 +1,4 @@
-//! The bucket types in the admin API: requests of operators, and reports for them.
+//! Defines the bucket types in the admin API: requests of operators, and reports for them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};

@@ -1,4 +1,4 @@
-//! The origin of a web page: its scheme, host and port.
+//! Defines the origin of a web page: its scheme, host and port.
 
 use std::net::IpAddr;
 use std::str::FromStr;

@@ -1,5 +1,5 @@
-//! A client's value and its metadata. [`Value::Data`] contains the encoded [`Content`], so that both APIs (HTTP and protocol
-//! buffers) share one stored form.
+//! Defines a client's value and its metadata. [`Value::Data`] contains the encoded [`Content`], so that both APIs (HTTP
+//! and protocol buffers) share one stored form.
 //!
 //! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs` and `deleted`) describe the
 //! version, not the written value. They are computed for each response and never stored.

@@ -1,4 +1,4 @@
-//! Data types with Riak's names and error texts. Both APIs use this module.
+//! Defines data types with Riak's names and error texts. Both APIs use this module.
 
 pub mod json;
 mod operation_json;

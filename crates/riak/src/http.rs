@@ -1,4 +1,4 @@
-//! Riak's HTTP API: converts the head of a request to a [`Call`], and the core's answer to a response.
+//! Converts the head of a request in Riak's HTTP API to a [`Call`], and the core's answer to a response.
 //!
 //! The node's HTTP server uses it as follows. It reads the head and calls [`Call::parse`]. It reads the body only if the call
 //! needs one. Then it passes the call's operation to the core, and renders the result. Every invalid request results in a

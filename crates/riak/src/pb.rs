@@ -1,4 +1,4 @@
-//! Riak's protocol-buffers API: converts a frame to a [`Request`], and the core's answer to messages.
+//! Converts a frame of Riak's protocol-buffers API to a [`Request`], and the core's answer to messages.
 //!
 //! [`message`] defines the messages, [`frame`] their frames, and [`code`] their codes.
 //!

@@ -1,5 +1,5 @@
-//! The properties of buckets and bucket types, with Riak's names and as JSON values. This module parses the properties that
-//! clients set, and creates those that clients read, and the error messages.
+//! Defines the properties of buckets and bucket types, with Riak's names and as JSON values. This module parses the
+//! properties that clients set, and creates those that clients read, and the error messages.
 //!
 //! Both APIs and `cartwheel admin` use it. Properties that the core knows have their own fields in
 //! [`Props`](cartwheel_core::membership::Props). Other properties, which have a meaning only for Riak or for an application,

@@ -1,4 +1,4 @@
-//! Quorums by Riak's names.
+//! Defines quorums by Riak's names.
 
 use cartwheel_core::Quorum;
 use serde_json::Value;

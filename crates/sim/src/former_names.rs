@@ -60,7 +60,7 @@ pub type UnderWay = PendingMessage;
 #[deprecated(note = "renamed to `HomeHints`")]
 pub type HintsFor = HomeHints;
 
-/// The former name of [`write_with_head`].
+/// This is the former name of [`write_with_head`].
 #[deprecated(note = "renamed to `write_with_head`")]
 pub fn write_under(
     title: &str,
@@ -72,7 +72,7 @@ pub fn write_under(
 }
 
 impl Promise {
-    /// The former name of [`applies_under`](Self::applies_under).
+    /// This is the former name of [`applies_under`](Self::applies_under).
     #[deprecated(note = "renamed to `applies_under`")]
     pub fn is_made(self, policy: Policy) -> bool {
         self.applies_under(policy)
@@ -80,31 +80,31 @@ impl Promise {
 }
 
 impl TraceMerger {
-    /// The former name of [`add_start`](Self::add_start).
+    /// This is the former name of [`add_start`](Self::add_start).
     #[deprecated(note = "renamed to `add_start`")]
     pub fn starts(&mut self, at_ns: u64, node: NodeId, text: String) {
         self.add_start(at_ns, node, text);
     }
 
-    /// The former name of [`add_end`](Self::add_end).
+    /// This is the former name of [`add_end`](Self::add_end).
     #[deprecated(note = "renamed to `add_end`")]
     pub fn ends(&mut self, at_ns: u64, node: NodeId, text: String) {
         self.add_end(at_ns, node, text);
     }
 
-    /// The former name of [`add_hints`](Self::add_hints).
+    /// This is the former name of [`add_hints`](Self::add_hints).
     #[deprecated(note = "renamed to `add_hints`")]
     pub fn owes(&mut self, at_ns: u64, node: NodeId, hints: u32) {
         self.add_hints(at_ns, node, hints);
     }
 
-    /// The former name of [`add_input`](Self::add_input).
+    /// This is the former name of [`add_input`](Self::add_input).
     #[deprecated(note = "renamed to `add_input`")]
     pub fn hears(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         self.add_input(at_ns, node, input);
     }
 
-    /// The former name of [`add_output`](Self::add_output).
+    /// This is the former name of [`add_output`](Self::add_output).
     #[deprecated(note = "renamed to `add_output`")]
     pub fn wants(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         self.add_output(at_ns, node, output);
@@ -112,7 +112,7 @@ impl TraceMerger {
 }
 
 impl Clients {
-    /// The former name of [`on_response`](Self::on_response).
+    /// This is the former name of [`on_response`](Self::on_response).
     #[deprecated(note = "renamed to `on_response`")]
     pub fn answered(
         &mut self,
@@ -124,19 +124,19 @@ impl Clients {
         self.on_response(client, now_ns, result, reached)
     }
 
-    /// The former name of [`on_crash`](Self::on_crash).
+    /// This is the former name of [`on_crash`](Self::on_crash).
     #[deprecated(note = "renamed to `on_crash`")]
     pub fn crashed(&mut self, client: usize) -> u64 {
         self.on_crash(client)
     }
 
-    /// The former name of [`waiting_since`](Self::waiting_since).
+    /// This is the former name of [`waiting_since`](Self::waiting_since).
     #[deprecated(note = "renamed to `waiting_since`")]
     pub fn began(&self, client: usize) -> Option<u64> {
         self.waiting_since(client)
     }
 
-    /// The former name of [`visits`](Self::visits).
+    /// This is the former name of [`visits`](Self::visits).
     #[deprecated(note = "renamed to `visits`")]
     pub fn made(&self) -> Vec<VisitSpec> {
         self.visits()
@@ -144,13 +144,13 @@ impl Clients {
 }
 
 impl Truth {
-    /// The former name of [`write_at`](Self::write_at).
+    /// This is the former name of [`write_at`](Self::write_at).
     #[deprecated(note = "renamed to `write_at`")]
     pub fn beside(&self, other: WriteId, place: usize) -> Option<WriteId> {
         self.write_at(other, place)
     }
 
-    /// The former name of [`set_request`](Self::set_request).
+    /// This is the former name of [`set_request`](Self::set_request).
     #[deprecated(note = "renamed to `set_request`")]
     pub fn carried(&mut self, id: WriteId, request: RequestId) {
         self.set_request(id, request);

@@ -1,4 +1,4 @@
-//! The boot file: the number of the last boot, and whether the store was stopped cleanly.
+//! Reads and writes the boot file: the number of the last boot, and whether the store was stopped cleanly.
 //!
 //! The boot number is in a file of its own, and not in the engine. A dot is unique only if no boot number is ever used
 //! twice. So the number must not depend on the engine, which drops its latest writes after a crash. One atomic

@@ -1,4 +1,4 @@
-//! The file with the last cluster state that this node saved. It is replaced as a whole.
+//! Reads and writes the file with the last cluster state that this node saved. It is replaced as a whole.
 //!
 //! | bytes | content |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Group commit: while one sync runs, the updates for the next batch collect in the queue. So the committer needs no
-//! timer.
+//! Commits updates in groups: while one sync runs, the updates for the next batch collect in the queue. So the
+//! committer needs no timer.
 //!
 //! Each batch is synced before the next one is read. So the stored records to which a batch applies are durable, and a
 //! batch that changes nothing needs no sync. There is one exception: after a start on a full disk, the last record can be

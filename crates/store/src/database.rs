@@ -1,4 +1,4 @@
-//! A database with a few keyspaces. It consists of a journal, recent writes in memory, and tables.
+//! Implements a database with a few keyspaces. It consists of a journal, recent writes in memory, and tables.
 //!
 //! A batch goes to the [journal](cartwheel_journal) and into memory, where readers see either all of it or nothing.
 //! When the memory or the journal has grown too large, both are frozen as one *generation*. Its writes are flushed to

@@ -1,4 +1,4 @@
-//! The storage engine. It consists of five keyspaces of one [database](crate::database):
+//! Implements the storage engine. It consists of five keyspaces of one [database](crate::database):
 //!
 //! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form one range.
 //! - `hints`: home (8 big-endian bytes) and disk key -> nothing. This is an index of `record.hints`.
@@ -438,7 +438,6 @@ fn hint_key(home: NodeId, disk_key: &[u8]) -> Vec<u8> {
     [&home.0.to_be_bytes()[..], disk_key].concat()
 }
 
-/// Adds the change of the index of hints to `batch`.
 fn update_hints(batch: &mut Batch, disk_key: &[u8], change: &RecordChange) {
     let [before, now] =
         [&change.before, &change.now].map(|record| record.as_ref().map_or(&[][..], |record| &record.hints));

@@ -1,4 +1,4 @@
-//! Changes of files and directories. Those that are called durable survive a crash from the moment they return.
+//! Changes files and directories. Changes that are called durable survive a crash from the moment they return.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

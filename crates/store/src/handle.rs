@@ -26,7 +26,8 @@ pub struct StoreHandle {
     threads: Vec<JoinHandle<()>>,
     /// The workers, if the caller runs them step by step.
     stepped: Vec<Worker>,
-    /// The store calls this for such a caller when a request was queued, and when the queues were closed.
+    /// The store calls this to wake a caller that runs the workers step by step, when a request was queued and when
+    /// the queues were closed.
     wake: Option<Box<dyn Fn() + Send + Sync>>,
     completions: Completions,
     engine: Arc<Engine>,

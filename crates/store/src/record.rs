@@ -1,4 +1,4 @@
-//! The format of a record on disk:
+//! Defines the format of a record on disk:
 //!
 //! | bytes | content |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Small text files that are replaced as a whole. They contain lines of the form `name = value`, and at the end a
-//! checksum of everything before it.
+//! Reads and writes small text files that are replaced as a whole. They contain lines of the form `name = value`, and
+//! at the end a checksum of everything before it.
 //!
 //! The checksum protects against bit rot and manual edits: a changed digit of a boot number, for example, must not stay
 //! undetected. If a file is damaged, the store gets a new id.

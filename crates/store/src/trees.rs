@@ -1,4 +1,4 @@
-//! The hash trees of the stored records, one for each partition.
+//! Maintains the hash trees of the stored records, one for each partition.
 //!
 //! The trees are kept in memory, and each commit updates them. So a crash cannot make a tree differ from its records.
 //! After a start, the [`TreeBuilder`](crate::engine::TreeBuilder) builds the trees while the store executes requests. The

@@ -1,4 +1,4 @@
-//! The workers of a store. Each one has a thread of its own, or the caller runs all of them step by step.
+//! Runs the workers of a store. Each one has a thread of its own, or the caller runs all of them step by step.
 //!
 //! Both ways differ only in how they wait, so a simulated machine, which has no threads, runs the same committer as a real
 //! node. If the caller runs the workers, the store tells it when a request has been queued.
@@ -21,7 +21,7 @@ const TREE_RECORDS_PER_STEP: usize = 1_024;
 pub enum Job {
     Commit(Committer, Receiver<Vec<QueuedUpdate>>),
     Read(Receiver<StorageRequest>),
-    /// Executes the requests of background work, and builds the hash trees that some of these requests need.
+    /// This worker executes the requests of background work, and builds the hash trees that some of these requests need.
     Scan(TreeBuilder, Receiver<StorageRequest>),
 }
 

@@ -46,7 +46,6 @@ pub fn find_line(text: &str, path: &str) -> Option<usize> {
     found.map(|at| line_of(text, at))
 }
 
-/// Returns the number of the line that contains the byte `at`.
 fn line_of(text: &str, at: usize) -> usize {
     text.as_bytes()[..at.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
 }

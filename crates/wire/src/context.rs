@@ -1,5 +1,5 @@
-//! The context that clients get with an object, and send back with a put. In HTTP, it is the header `X-Riak-Vclock`, encoded in
-//! base64. The format is:
+//! Defines the context that clients get with an object, and send back with a put. In HTTP, it is the header
+//! `X-Riak-Vclock`, encoded in base64. The format is:
 //!
 //! | bytes | content |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Conversions between the core's types and the protobuf messages in [`schema`](crate::schema). They check everything that was
-//! decoded.
+//! Converts between the core's types and the protobuf messages in [`schema`](crate::schema). The conversions check
+//! everything that was decoded.
 
 use core::time::Duration;
 use std::sync::Arc;

@@ -41,7 +41,6 @@ pub enum DecodeError {
     ContextChecksum,
 }
 
-/// Checks that there are at most `max` items.
 pub fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), DecodeError> {
     if got <= max { Ok(()) } else { Err(DecodeError::TooMany { what, max }) }
 }

@@ -1,5 +1,5 @@
-//! The disk keys of index entries. They consist of the bucket type, the bucket, the index, the term and the key. Each part is
-//! escaped and terminated as in [`encode_key`](crate::encode_key).
+//! Defines the disk keys of index entries. They consist of the bucket type, the bucket, the index, the term and the
+//! key. Each part is escaped and terminated as in [`encode_key`](crate::encode_key).
 //!
 //! The entries of a bucket are therefore a contiguous range, and so are the entries of each index. Within an index, the entries
 //! are sorted by term and then by key. The existence of a key is an entry too, in an index with an empty name and with an empty

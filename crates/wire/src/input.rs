@@ -1,6 +1,6 @@
-//! The inputs of a node, and the data that it gets when it starts, for the flight recorder. Unlike peer messages, these bytes
-//! come from the node's own disk and are protected by a checksum. Invalid bytes are refused, but the length of lists is not
-//! limited.
+//! Encodes and decodes the inputs of a node, and the data that it gets when it starts, for the flight recorder. Unlike
+//! peer messages, these bytes come from the node's own disk and are protected by a checksum. Invalid bytes are refused,
+//! but the length of lists is not limited.
 
 use bytes::Bytes;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};

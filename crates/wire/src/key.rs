@@ -1,5 +1,5 @@
-//! Disk keys. They consist of the token (8 bytes, big-endian), the bucket type, the bucket and the key. Each of the last three
-//! parts is escaped and terminated.
+//! Encodes and decodes disk keys. They consist of the token (8 bytes, big-endian), the bucket type, the bucket and the
+//! key. Each of the last three parts is escaped and terminated.
 //!
 //! In a part, a zero byte becomes `00 ff`, and the end is `00 01`. Length prefixes would be simpler, but they do not preserve
 //! the order. With escapes, the order of the bytes is exactly the order of [`Key`], even if tokens collide. A partition is

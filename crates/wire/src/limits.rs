@@ -1,5 +1,5 @@
-//! The limits for all lengths and counts. They apply both when writing and when reading, so that nothing is stored that could
-//! not be read again.
+//! Defines the limits for all lengths and counts. They apply both when writing and when reading, so that nothing is
+//! stored that could not be read again.
 
 /// The maximum size of a peer message, in bytes. Peer frames do not need a larger limit.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;

@@ -1,4 +1,4 @@
-//! The protobuf messages, as structs for `prost`. The field numbers must never change.
+//! Defines the protobuf messages, as structs for `prost`. The field numbers must never change.
 //!
 //! Random 64-bit ids are `fixed64`, because a varint would take ten bytes. Counts are `uint64`.
 
@@ -93,7 +93,7 @@ pub mod version;
 pub use flat::FlatMessage;
 pub use repeated::BoundedList;
 
-/// The Rust types of protobuf's scalars and labels.
+/// Defines the Rust types of protobuf's scalars and labels.
 #[allow(non_camel_case_types)]
 mod scalar {
     pub type bool = core::primitive::bool;

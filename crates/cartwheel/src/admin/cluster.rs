@@ -1,4 +1,4 @@
-//! `cartwheel admin cluster`, and the status commands of `cartwheel admin`.
+//! Implements `cartwheel admin cluster`, and the status commands of `cartwheel admin`.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,5 @@
-//! A certificate authority, and the certificates that it signs. Existing files are never overwritten, and only the owner can read the keys.
+//! Implements a certificate authority, and the certificates that it signs. Existing files are never overwritten, and
+//! only the owner can read the keys.
 
 use std::fs::{self, File};
 use std::io::Write;

@@ -18,7 +18,7 @@ const RESPONSE_BYTES_MAX: usize = 4096;
 pub struct Exit {
     pub index: usize,
     pub pid: u32,
-    /// Describes how the process ended, such as `ended with signal: 9 (SIGKILL)`.
+    /// A description of how the process ended, such as `ended with signal: 9 (SIGKILL)`.
     pub how: String,
 }
 

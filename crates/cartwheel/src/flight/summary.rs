@@ -11,7 +11,7 @@ const BOOTS_LISTED_MAX: usize = 20;
 const OUTPUTS_LISTED_MAX: usize = 8;
 const CHARS_MAX: usize = 400;
 
-/// Explains what the user sees of a boot after the first difference.
+/// An explanation of what the user sees of a boot after the first difference.
 pub(super) const AFTER_DIFFERENCE: &str =
     "this release executes the inputs differently; from there on, you see what it makes of them";
 

@@ -1,4 +1,4 @@
-//! A point in time in a recording: a duration since the start of the recordings, or a date.
+//! Defines a point in time in a recording: a duration since the start of the recordings, or a date.
 
 use std::str::FromStr;
 use std::time::SystemTime;

@@ -1,4 +1,4 @@
-//! The results of a campaign, in the forms that people and CI systems read.
+//! Presents the results of a campaign in the forms that people and CI systems read.
 
 use std::time::Duration;
 

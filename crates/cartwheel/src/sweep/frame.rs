@@ -1,4 +1,4 @@
-//! A table with typed columns.
+//! Defines a table with typed columns.
 
 /// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same numbering.
 pub const RUN: &str = "run";

@@ -1,4 +1,4 @@
-//! The columns that a sweep calculates from the report of each run, such as counters, latencies and broken promises.
+//! Defines the columns that a sweep calculates from the report of each run, such as counters, latencies and broken promises.
 
 use std::fmt::Debug;
 

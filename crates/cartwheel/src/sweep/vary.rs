@@ -1,4 +1,4 @@
-//! `--vary PATH=VALUES`: the settings that differ between the runs of a sweep.
+//! Parses `--vary PATH=VALUES`, which gives the settings that differ between the runs of a sweep.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,4 +1,4 @@
-//! Clients that add items to shopping carts, and checks for the carts afterwards.
+//! Provides clients that add items to shopping carts, and checks for the carts afterwards.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -19,7 +19,6 @@ fn value(key: usize) -> String {
     format!("{key:06}").repeat(VALUE_BYTES / 6)
 }
 
-/// Returns the path of the engine's largest table.
 fn largest_table(node: &Node) -> PathBuf {
     let mut directories = vec![node.data().join("engine")];
     let mut files = Vec::new();

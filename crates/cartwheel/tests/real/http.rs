@@ -1,4 +1,4 @@
-//! A minimal HTTP client. Each request uses a new connection.
+//! Implements a minimal HTTP client. Each request uses a new connection.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};

@@ -1,4 +1,4 @@
-//! Tests of real clusters. Each node is a process of the built binary, and is killed with `kill -9`.
+//! Tests real clusters. Each node is a process of the built binary, and is killed with `kill -9`.
 
 mod all_down;
 mod backup;

@@ -1,4 +1,4 @@
-//! A minimal protocol-buffers client, and tests of the most common requests.
+//! Implements a minimal protocol-buffers client, and tests the most common requests.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -20,7 +20,6 @@ fn directory() -> tempfile::TempDir {
     directory
 }
 
-/// Runs `cartwheel sweep` in `directory`.
 fn sweep(directory: &Path, args: &[&str]) -> Output {
     let binary = env!("CARGO_BIN_EXE_cartwheel");
     Command::new(binary).arg("sweep").args(args).current_dir(directory).output().unwrap()

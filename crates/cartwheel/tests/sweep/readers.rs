@@ -4,7 +4,7 @@ use std::process::Command;
 
 use crate::{directory, run_six};
 
-/// Prints the number of rows and the sum of a column.
+/// A script that prints the number of rows and the sum of a column.
 const POLARS: &str = "import polars as pl; t = pl.read_parquet('all.parquet'); c = pl.read_csv('all.csv')
 assert t.schema['r'] == pl.Int64 and t.schema['availability'] == pl.Float64 and t.schema['trace_digest'] == pl.String
 assert t['run'].to_list() == c['run'].to_list() and t['availability'].to_list() == c['availability'].to_list()

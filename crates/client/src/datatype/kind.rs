@@ -1,4 +1,4 @@
-//! The differences between the data types.
+//! Defines the differences between the data types.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

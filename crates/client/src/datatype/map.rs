@@ -1,4 +1,4 @@
-//! Maps, whose fields are data types too.
+//! Defines maps, whose fields are data types too.
 
 use std::collections::{BTreeMap, BTreeSet};
 

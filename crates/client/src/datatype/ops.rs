@@ -1,4 +1,4 @@
-//! Pending operations on the values of data types.
+//! Defines pending operations on the values of data types.
 
 use std::collections::BTreeSet;
 

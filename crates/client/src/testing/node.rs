@@ -1,4 +1,4 @@
-//! A node of a test cluster. Each node has its own runtime, so that it can be killed like a process.
+//! Runs a node of a test cluster. Each node has its own runtime, so that it can be killed like a process.
 
 use std::time::Duration;
 

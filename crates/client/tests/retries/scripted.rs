@@ -1,4 +1,4 @@
-//! A node that follows a script, and records the requests that it receives.
+//! Provides a node that follows a script, and records the requests that it receives.
 
 use std::sync::{Arc, Mutex};
 
@@ -11,17 +11,17 @@ use tokio::sync::watch;
 
 /// The node's reaction to a request.
 pub enum Reply {
-    /// Sends these bytes.
+    /// The node sends these bytes.
     Bytes(BytesMut),
-    /// Sends several replies.
+    /// The node sends several replies.
     Several(Vec<Reply>),
-    /// Closes the connection without a response.
+    /// The node closes the connection without a response.
     Close,
-    /// Sends the reply, and then closes the connection.
+    /// The node sends the reply, and then closes the connection.
     ThenClose(Box<Reply>),
-    /// Closes the connection and the listener.
+    /// The node closes the connection and the listener.
     Stop,
-    /// Does not respond, and keeps the connection open.
+    /// The node does not respond, and keeps the connection open.
     NoResponse,
 }
 

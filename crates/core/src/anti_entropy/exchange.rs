@@ -1,4 +1,4 @@
-//! Exchanges: two homes compare one partition, and repair the differences.
+//! In an exchange, two homes compare one partition, and repair the differences.
 //!
 //! The node with the lower id leads. An exchange has three steps:
 //!

@@ -1,5 +1,5 @@
-//! The hash tree of one partition. It has four levels below the root, and each inner node has 16 children, so there
-//! are 65,536 leaves.
+//! Defines the hash tree of one partition. It has four levels below the root, and each inner node has 16 children, so
+//! there are 65,536 leaves.
 //!
 //! Each leaf covers an equal range of the partition's tokens. The hash of a leaf is the XOR of the hashes of its
 //! keys, and the hash of an inner node is the XOR of its leaves. A change to one key therefore changes only one
@@ -73,7 +73,6 @@ impl TreeNode {
 }
 
 impl Leaf {
-    /// Returns the leaf for `token` in a ring with `partitions` partitions.
     pub fn of(token: Token, partitions: u32) -> Self {
         let within = token.0 << partitions.trailing_zeros();
         Self((within >> 48) as u16)

@@ -1,4 +1,4 @@
-//! The rule of the feedback loop: additive increase, multiplicative decrease. This module has no state.
+//! Implements the rule of the feedback loop: additive increase, multiplicative decrease. This module has no state.
 
 use core::time::Duration;
 

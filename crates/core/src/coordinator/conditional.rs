@@ -1,5 +1,5 @@
-//! Puts that begin with a get: conditional ones (Riak's `if_none_match` and `if_not_modified`), and changes that the local
-//! data type has refused.
+//! Implements puts that begin with a get: conditional ones (Riak's `if_none_match` and `if_not_modified`), and changes
+//! that the local data type has refused.
 //!
 //! The coordinator first runs a get. If the result meets the condition, it runs the put. This is not atomic: if two
 //! clients send such puts at the same time, both may meet their condition. Their writes then become siblings, like all

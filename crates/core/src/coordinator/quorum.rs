@@ -1,5 +1,5 @@
-//! Quorum arithmetic. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or errors. A home and
-//! its fallback have one vote on a put (`put/slots.rs`).
+//! Implements quorum arithmetic. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or
+//! errors. A home and its fallback have one vote on a put (`put/slots.rs`).
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! A queue of recent puts, in which a put can also be found by its request id and key.
+//! Implements a queue of recent puts, in which a put can also be found by its request id and key.
 //!
 //! Each put of a busy node enters such a queue, and pushes the oldest one out. The queue is too large for the processor's
 //! caches, so the index is kept small: it has eight bytes for each put, and the puts themselves never move.

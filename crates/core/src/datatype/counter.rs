@@ -1,5 +1,5 @@
-//! A counter (PN-counter). For each actor, it contains the sum of all increments, the sum of all decrements, and the
-//! dot of the latest change. A map needs that dot to remove the counter.
+//! Implements a counter (PN-counter). For each actor, it contains the sum of all increments, the sum of all decrements,
+//! and the dot of the latest change. A map needs that dot to remove the counter.
 //!
 //! Only the actor itself changes its [`Count`], and always with a new dot. Of two copies of a count, the later one is
 //! therefore correct.

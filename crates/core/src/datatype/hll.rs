@@ -1,4 +1,4 @@
-//! HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007): estimates the number of distinct elements that were added.
+//! Estimates the number of distinct elements that were added, with HyperLogLog (Flajolet, Fusy, Gandouet, Meunier, 2007).
 //!
 //! This module contains the registers, and operations that are exact. The estimate itself needs floating-point
 //! numbers, so it is computed outside the core, for the response to the client.

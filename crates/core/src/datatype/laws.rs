@@ -1,4 +1,4 @@
-//! Property tests for data types. They run random histories on three stores that sometimes exchange their states.
+//! Tests the laws of data types. The tests run random histories on three stores that sometimes exchange their states.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -1,5 +1,5 @@
-//! The state that all nodes come to agree on: the members, the owners of the partitions, and the changes that operators
-//! have staged.
+//! Defines the state that all nodes come to agree on: the members, the owners of the partitions, and the changes that
+//! operators have staged.
 //!
 //! [`Cluster`] is a semilattice: [`Cluster::merge`] joins two copies, and the order of merges does not matter. Nodes
 //! that have received the same information therefore have the same state. Nothing here reads a clock. The steps of an

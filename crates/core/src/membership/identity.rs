@@ -1,5 +1,5 @@
-//! The identity of a cluster: a number that it gets when it is founded. It tells two clusters with the same name apart.
-//! This module has no side effects.
+//! Defines the identity of a cluster: a number that it gets when it is founded. It tells two clusters with the same
+//! name apart. This module has no side effects.
 //!
 //! The identity is one entry of the cluster's [`Metadata`], however many members there are. Nodes with a release that
 //! does not know the identity therefore still store it and pass it on.

@@ -1,4 +1,4 @@
-//! Property tests for the cluster's state, with random histories of a few nodes. Operators commit on different nodes,
+//! Tests the laws of the cluster's state, with random histories of a few nodes. Operators commit on different nodes,
 //! gossip arrives in any order, and members save rings and fetch partitions.
 
 use alloc::collections::BTreeMap;

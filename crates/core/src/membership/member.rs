@@ -1,4 +1,4 @@
-//! The entry of one member in the cluster's state.
+//! Defines the entry of one member in the cluster's state.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! The members of a cluster. Copies share their common entries, so that a large cluster can afford many copies.
+//! Defines the members of a cluster. Copies share their common entries, so that a large cluster can afford many copies.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

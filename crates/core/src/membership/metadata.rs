@@ -1,5 +1,5 @@
-//! Entries that drivers store in the cluster's state. Each entry has a name and is a [`Register`] of bytes that the
-//! core does not interpret. This module has no side effects.
+//! Defines entries that drivers store in the cluster's state. Each entry has a name and is a [`Register`] of bytes that
+//! the core does not interpret. This module has no side effects.
 //!
 //! The node stores users and grants here, each in its own entry. Operators can therefore change different users on two
 //! sides of a network partition, and both changes remain after it. If both sides change the same entry, all nodes keep

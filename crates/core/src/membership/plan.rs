@@ -1,5 +1,5 @@
-//! Membership changes. Operators stage them one by one, review them as a plan, and commit them together. This module
-//! has no side effects.
+//! Plans membership changes. Operators stage them one by one, review them as a plan, and commit them together. This
+//! module has no side effects.
 //!
 //! No data moves before the commit, so two joins and a leave move data only once. Gossip spreads the staged changes, so
 //! operators can review and commit the plan on any node.

@@ -1,5 +1,5 @@
-//! Bucket properties. They determine the number of homes of a key, the quorums of requests that specify none, and the
-//! handling of concurrent versions. This module has no side effects.
+//! Defines bucket properties. They determine the number of homes of a key, the quorums of requests that specify none,
+//! and the handling of concurrent versions. This module has no side effects.
 //!
 //! The properties are part of the cluster's state, with one [`Register`] for each bucket. If two operators set
 //! properties of the same bucket without knowing of each other, all nodes keep the whole set of one of them. The two

@@ -1,4 +1,4 @@
-//! A value that any node may replace, and that all nodes come to agree on.
+//! Defines a value that any node may replace, and that all nodes come to agree on.
 
 use alloc::collections::BTreeMap;
 
@@ -24,7 +24,6 @@ impl<T: Clone + Ord> Register<T> {
         *self = Self { count: self.count.saturating_add(1), by, value };
     }
 
-    /// Writes `value`, unless the register has it already.
     pub(super) fn set_if_different(&mut self, by: NodeId, value: T) {
         if self.value != value {
             self.set(by, value);

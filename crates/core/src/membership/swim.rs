@@ -1,5 +1,5 @@
-//! SWIM failure detection (Das, Gupta, Motivala 2002, with suspicion and infection-style dissemination). It finds out
-//! which members of the ring are up, and the load per node does not depend on the number of members.
+//! Implements SWIM failure detection (Das, Gupta, Motivala 2002, with suspicion and infection-style dissemination). It
+//! finds out which members of the ring are up, and the load per node does not depend on the number of members.
 //!
 //! The crate `foca` implements the protocol. It has no clock, no sockets and no randomness of its own, so the same
 //! calls with the same seed have the same effects. This module supplies the identities, times and message encoding. It
@@ -90,9 +90,9 @@ fn digits(nodes: usize) -> u32 {
 /// An action for the caller, or a change that the failure detector has found.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SwimEffect {
-    /// Send this message. It may get lost.
+    /// The node must send this message. It may get lost.
     Send { to: NodeId, payload: Bytes },
-    /// Call [`Swim::on_timer`] at this time. Timers are never cancelled. An outdated timer has no effect.
+    /// The node must call [`Swim::on_timer`] at this time. Timers are never cancelled. An outdated timer has no effect.
     Arm { at: Instant, timer: SwimTimer },
     /// A member that was down is up.
     Alive(NodeId),
@@ -105,13 +105,13 @@ pub(crate) enum SwimTimer {
     /// The time of the probed member is over: ask other nodes to probe it. This timer runs before [`SwimTimer::Probe`]
     /// if both are due.
     IndirectProbe { probed: Identity, token: TimerToken },
-    /// Evaluate the last probe, and start the next one.
+    /// It is time to evaluate the last probe, and start the next one.
     Probe { token: TimerToken },
     /// The time for the suspect to refute the suspicion is over.
     Suspicion { suspect: Identity, incarnation: Incarnation, token: TimerToken },
-    /// Ping the suspect again.
+    /// It is time to ping the suspect again.
     PingSuspect { suspect: Identity, incarnation: Incarnation },
-    /// Try to reach a member that is down.
+    /// It is time to try to reach a member that is down.
     AnnounceToDown,
 }
 

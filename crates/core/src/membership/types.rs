@@ -1,4 +1,4 @@
-//! Bucket types. Each one groups buckets that have the same properties. This module has no side effects.
+//! Defines bucket types. Each one groups buckets that have the same properties. This module has no side effects.
 //!
 //! An operator first *creates* a type with its properties, and then *activates* it. Clients can use only active types.
 //! Activation cannot be undone. Types are part of the cluster's state. The properties of a bucket override those of its

@@ -1,5 +1,5 @@
-//! Bucket properties that Cartwheel stores but does not interpret. They have a meaning for Riak or for an application,
-//! which can read them back.
+//! Defines bucket properties that Cartwheel stores but does not interpret. They have a meaning for Riak or for an
+//! application, which can read them back.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -189,7 +189,6 @@ impl Machines {
         Ok(())
     }
 
-    /// Continues a put whose get has finished.
     pub(super) fn on_put_checked(&mut self, cx: &mut Cx, checked: CheckedPut) {
         let Some((conditional, result)) = checked else { return };
         let ConditionalPut { caller, condition, mut put, is_done } = *conditional;

@@ -1,6 +1,7 @@
-//! Property tests for buckets that show one value, and for last-write-wins. They run random histories on a few stores
-//! and check one law: a store never shows a write if it also knows a write whose client had read the first one. This
-//! must hold for any clocks, and for a forwarded write that a second node coordinates at any later time.
+//! Tests the laws of buckets that show one value, and of last-write-wins. The tests run random histories
+//! on a few stores and check one law: a store never shows a write if it also knows a write whose client had read the
+//! first one. This must hold for any clocks, and for a forwarded write that a second node coordinates at any later
+//! time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;

@@ -1,4 +1,4 @@
-//! Property tests for the laws that protect acknowledged writes. They run random histories on a few stores, with
+//! Tests the laws that protect acknowledged writes. The tests run random histories on a few stores, with
 //! fresh and stale contexts, merges, crashes that lose unsynced data, lost keys and lost disks, and compare the
 //! result with the ground truth.
 
@@ -201,7 +201,6 @@ impl World {
         known
     }
 
-    /// Returns the writes whose dots `vector` contains.
     fn contained_writes(&self, vector: &VersionVector) -> BTreeSet<RequestId> {
         self.issued.iter().filter(|(dot, _)| vector.contains(**dot)).map(|(_, &request)| request).collect()
     }

@@ -1,4 +1,4 @@
-//! The record: everything that a store keeps for one key.
+//! Defines the record: everything that a store keeps for one key.
 //!
 //! The core never reads a record in order to change it and write it back. Instead, it sends an [`Update`] to the
 //! store. The store (or the simulated disk) calls [`Update::apply`] with the stored record, and writes the result.

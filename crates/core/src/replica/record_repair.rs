@@ -142,7 +142,6 @@ impl RecordRebuilder {
         }
     }
 
-    /// Handles the state that a home has sent.
     pub fn on_read_reply(
         &mut self,
         cx: &mut Cx,

@@ -1,5 +1,5 @@
-//! A node for unit tests of a single state machine. The test plays the disk, the peers and the clock, and checks what
-//! the state machine requests.
+//! Provides a node for unit tests of a single state machine. The test plays the disk, the peers and the clock, and
+//! checks what the state machine requests.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The homes of all partitions, with the preference lists that follow from them.
+//! Defines the homes of all partitions, with the preference lists that follow from them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The differences between two assignments of partitions. Operators see them before they commit a ring change.
+//! Computes the differences between two assignments of partitions. Operators see them before they commit a ring change.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -36,7 +36,6 @@ impl fmt::Debug for Token {
 pub struct Partition(pub u32);
 
 impl Partition {
-    /// Returns the number as an index into a list of all partitions.
     pub fn index(self) -> usize {
         self.0 as usize
     }

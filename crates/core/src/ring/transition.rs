@@ -1,4 +1,4 @@
-//! Ring changes: how partitions get new owners without a read quorum that misses a write.
+//! Changes the ring so that partitions get new owners without a read quorum that misses a write.
 //!
 //! After the operator's commit, a change of owners takes two steps. Each step has its own ring epoch:
 //!
@@ -137,7 +137,6 @@ impl Ring {
         Ok(Self::of(epoch, Arc::new(Layout::new(homes, len)), next))
     }
 
-    /// Returns the version, which identifies this state of the ring.
     pub fn version(&self) -> RingVersion {
         self.0.version
     }

@@ -1,4 +1,4 @@
-//! The context of a client: the versions that it knew when it wrote. The context also determines the time of the write.
+//! Defines the context of a client: the versions that it knew when it wrote. The context also determines the time of the write.
 //!
 //! Write times decide under last-write-wins, and in buckets that show one value. Two rules ensure that a write never
 //! loses against a version that its client had read:

@@ -1,4 +1,4 @@
-//! Pruning of causal pasts (section 4.4 of the Dynamo paper).
+//! Implements pruning of causal pasts (section 4.4 of the Dynamo paper).
 //!
 //! A past grows by one entry for each actor that coordinates a write to the key. A coordinator therefore cuts the
 //! past down to a limit when it issues a dot, and only then. The past of a version never changes afterwards, so

@@ -46,12 +46,12 @@ pub struct Version {
 /// Decides what happens to concurrent versions of a key. All replicas of a bucket must use the same policy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Policy {
-    /// Keep every concurrent version. The client that reads them reconciles them.
+    /// A key keeps every concurrent version. The client that reads them reconciles them.
     #[default]
     KeepSiblings,
-    /// Keep only the version with the latest time, and if times are equal, the one with the higher dot. **This loses
-    /// acknowledged writes**: of two concurrent versions, one is dropped. It can be the one that was written later, by
-    /// a clock that is behind. A write never loses against a version that its client had read.
+    /// A key keeps only the version with the latest time, and if times are equal, the one with the higher dot. **This
+    /// loses acknowledged writes**: of two concurrent versions, one is dropped. It can be the one that was written
+    /// later, by a clock that is behind. A write never loses against a version that its client had read.
     LastWriteWins,
     /// A planted bug ([`Flaw::TieByArrival`](crate::flaw::Flaw)): last-write-wins, but if times are equal, keep the
     /// version that arrived first.

@@ -1,5 +1,5 @@
-//! A small cluster for tests, without a real network and real disks. Messages are delivered and updates are synced at
-//! once, unless a test prevents it.
+//! Provides a small cluster for tests, without a real network and real disks. Messages are delivered and updates are
+//! synced at once, unless a test prevents it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -260,7 +260,6 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Sends an operator's request to `node`.
     pub fn administer(&mut self, node: u64, op: AdminOp) {
         self.calls += 1;
         let request = AdminRequest { call: CallId(self.calls), op };
@@ -496,7 +495,6 @@ impl TestCluster {
         values(&self.replies[&call].as_ref().unwrap().siblings)
     }
 
-    /// Returns the number of hints that a node reports.
     pub fn hint_count(&self, node: u64) -> u64 {
         self.nodes[&node].status().hints().iter().map(|(_, total)| total.keys).sum()
     }
@@ -533,7 +531,6 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Returns the number of records on the disk of a node.
     pub fn records(&self, node: u64) -> usize {
         self.disks[&node].len()
     }

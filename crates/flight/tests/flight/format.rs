@@ -1,4 +1,4 @@
-//! Tests of damaged files. Everything that can be read must be what was written, and every loss must be reported.
+//! Tests damaged files. Everything that can be read must be what was written, and every loss must be reported.
 
 use std::path::Path;
 

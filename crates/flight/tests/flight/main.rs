@@ -1,4 +1,4 @@
-//! Tests of the flight recorder through its public interface.
+//! Tests the flight recorder through its public interface.
 #![allow(clippy::needless_pass_by_value, reason = "quickcheck hands values over")]
 
 #[expect(dead_code, reason = "shared with the tests of the encoding, which need all of it")]

@@ -1,4 +1,4 @@
-//! Tests of the limits for the disk space, and of recordings with deleted segments.
+//! Tests the limits for the disk space, and recordings with deleted segments.
 
 use std::fs;
 use std::ops::ControlFlow;

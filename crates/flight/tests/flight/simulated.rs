@@ -1,5 +1,5 @@
-//! Recordings of simulated nodes. In these simulations, disks fail, networks lose messages, and the members of clusters
-//! change.
+//! Tests recordings of simulated nodes. In these simulations, disks fail, networks lose messages, and the members of
+//! clusters change.
 
 use std::collections::BTreeMap;
 use std::path::Path;

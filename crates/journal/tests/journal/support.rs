@@ -1,4 +1,4 @@
-//! A program that writes a journal, and remembers which batches must be durable.
+//! Provides a program that writes a journal, and remembers which batches must be durable.
 
 use std::collections::BTreeMap;
 

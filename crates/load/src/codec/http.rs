@@ -1,4 +1,4 @@
-//! Riak's HTTP API.
+//! Encodes requests and decodes responses of Riak's HTTP API.
 
 use std::fmt::Write;
 

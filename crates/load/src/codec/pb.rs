@@ -1,4 +1,4 @@
-//! Riak's protocol buffers.
+//! Encodes requests and decodes responses of Riak's protocol-buffers API.
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;

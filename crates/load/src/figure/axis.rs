@@ -1,4 +1,4 @@
-//! The axes of a chart, and their labels.
+//! Computes the axes of a chart, and their labels.
 
 use std::convert::identity;
 

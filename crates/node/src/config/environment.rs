@@ -1,4 +1,4 @@
-//! Settings from the environment. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in the file.
+//! Reads settings from the environment. For example, `CARTWHEEL_SET_HTTP=0.0.0.0:8098` overrides `http` in the file.
 //!
 //! Two underscores stand for a setting in a table: `CARTWHEEL_SET_TLS__CA`. If a value is valid TOML, such as a number,
 //! `true`, or an inline table or array, it is used as such. Otherwise it is text.

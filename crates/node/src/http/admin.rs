@@ -1,4 +1,4 @@
-//! The API for operators. All paths start with `/cartwheel/`. All requests and responses are in JSON.
+//! Implements the API for operators. All paths start with `/cartwheel/`. All requests and responses are in JSON.
 //!
 //! | request | response |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Listings and index queries over HTTP. The response is sent either as a whole, or in chunks while the nodes are still
-//! searching.
+//! Implements listings and index queries over HTTP. The response is sent either as a whole, or in chunks while the
+//! nodes are still searching.
 
 use cartwheel_core::coverage::{CoverageError, Entry};
 use cartwheel_riak::http::{Index, List, Refusal, ResponseForm};

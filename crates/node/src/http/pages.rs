@@ -1,4 +1,4 @@
-//! The pages for monitoring a node.
+//! Serves the pages for monitoring a node.
 //!
 //! | request | response |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Response bodies, either complete or sent in chunks as they become available.
+//! Implements response bodies, either complete or sent in chunks as they become available.
 //!
 //! A streamed body is a short channel. The task that fills it waits while the client does not read, so a slow client
 //! only delays its own response. If a client reads nothing for too long, its connection closes (`write_timeout`), and the

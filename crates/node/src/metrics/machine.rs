@@ -1,4 +1,4 @@
-//! The memory and the load of the machine. Only Linux provides them as files; on other systems, the statistics lack them.
+//! Reads the memory and the load of the machine. Only Linux provides them as files; on other systems, the statistics lack them.
 
 use std::fs;
 

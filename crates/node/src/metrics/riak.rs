@@ -1,5 +1,5 @@
-//! The page `GET /stats`. It has the statistics that Riak's dashboards read, under Riak's names, as far as they exist
-//! here.
+//! Serves the page `GET /stats`. It has the statistics that Riak's dashboards read, under Riak's names, as far as they
+//! exist here.
 
 use std::time::Duration;
 

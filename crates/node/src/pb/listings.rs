@@ -1,5 +1,5 @@
-//! Listings and index queries over protocol buffers. The response is either a stream of messages, or a single one if
-//! the client wants that.
+//! Implements listings and index queries over protocol buffers. The response is either a stream of messages, or a
+//! single one if the client wants that.
 
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Query};

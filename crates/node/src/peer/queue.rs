@@ -1,4 +1,4 @@
-//! The queue of messages for one peer. It is limited; when it is full, background messages are dropped first.
+//! Implements the queue of messages for one peer. It is limited; when it is full, background messages are dropped first.
 
 use std::collections::{BTreeMap, VecDeque};
 

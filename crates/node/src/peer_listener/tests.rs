@@ -42,7 +42,6 @@ async fn connect(address: SocketAddr) -> TcpStream {
     stream
 }
 
-/// Waits until the other side has closed the connection.
 async fn wait_until_closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     // A reset also ends the connection.

@@ -591,7 +591,6 @@ mod tests {
         assert_eq!(nobody.dummy_hash_for(&nobody.policy(), "mallory").iterations(), 600_000);
     }
 
-    /// Returns a gate with a changed copy of the policy.
     fn with_change(gate: &Gate, change: impl FnOnce(&mut Policy)) -> Gate {
         let mut policy = Policy::clone(&gate.policy());
         change(&mut policy);

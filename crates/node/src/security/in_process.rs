@@ -1,5 +1,5 @@
-//! Clients of both protocols within a test. They connect as if through TLS. The node answers no request unless the test
-//! does.
+//! Provides clients of both protocols within a test. They connect as if through TLS. The node answers no request unless
+//! the test does.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,7 +87,6 @@ impl Node {
         }
     }
 
-    /// Replaces the policy of the cluster.
     pub fn set_policy(&self, policy: &Policy) {
         self.api.gate.shared.replace(policy.clone());
     }

@@ -1,4 +1,4 @@
-//! Properties that must hold for every policy, tested on random ones.
+//! Tests properties that must hold for every policy, on random policies.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};

@@ -17,15 +17,15 @@ pub enum SecurityRequest {
     Enable,
     Disable,
     AddUser(Role),
-    /// Change a user. Values that are missing here remain.
+    /// A request to change a user. Values that are missing here remain.
     AlterUser(Role),
-    /// Delete a user and its grants.
+    /// A request to delete a user and its grants.
     DelUser(Role),
     AddGroup(Role),
     AlterGroup(Role),
-    /// Delete a group and its grants, and remove its members from it.
+    /// A request to delete a group and its grants, and remove its members from it.
     DelGroup(Role),
-    /// Allow users to connect from a network, and set how they have to prove their identity.
+    /// A request to allow users to connect from a network, and set how they have to prove their identity.
     AddSource {
         /// Users, or `all`.
         users: Vec<String>,
@@ -110,7 +110,7 @@ pub struct GrantReport {
     /// If the bucket is missing, the grant applies to all buckets of the type.
     pub bucket: Option<String>,
     pub permissions: BTreeSet<String>,
-    /// Explains which of these permissions allow less than they seem to, and what to write instead.
+    /// Explanations of which of these permissions allow less than they seem to, and what to write instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mistakes: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! Password hashes: PBKDF2 with HMAC-SHA-256. As text they have the form `$pbkdf2-sha256$i=600000$SALT$HASH`. Salt and
-//! hash are in base64 without padding.
+//! Hashes passwords with PBKDF2 and HMAC-SHA-256. As text, hashes have the form `$pbkdf2-sha256$i=600000$SALT$HASH`. Salt
+//! and hash are in base64 without padding.
 
 use std::fmt;
 use std::num::NonZeroU32;

@@ -26,7 +26,7 @@ pub(crate) enum Permission {
     SetBucket,
     GetBucketType,
     SetBucketType,
-    /// Show and change the cluster: everything below `/cartwheel/`.
+    /// The permission to show and change the cluster: everything below `/cartwheel/`.
     Admin,
 }
 
@@ -155,7 +155,6 @@ impl Scope {
         }
     }
 
-    /// Returns the names of the type and the bucket.
     pub fn names(&self) -> (Option<String>, Option<String>) {
         let text = |name: &[u8]| Some(String::from_utf8_lossy(name).into_owned());
         match self {
@@ -217,7 +216,7 @@ pub(crate) struct Policy {
     /// The groups, and for each the groups that it is a member of.
     pub groups: BTreeMap<String, BTreeSet<String>>,
     pub sources: Vec<Source>,
-    /// Use [`grant`](Self::grant) to add a grant.
+    /// The permissions of each grantee in each scope. [`grant`](Self::grant) adds to them.
     pub grants: BTreeMap<(Grantee, Scope), BTreeSet<Permission>>,
 }
 

@@ -1,5 +1,5 @@
-//! The table of permissions: every request that a client can send over either protocol, and the permissions that it
-//! needs.
+//! Defines the table of permissions: every request that a client can send over either protocol, and the permissions
+//! that it needs.
 //!
 //! [`Access`](super::Access) finds the row of a request. No request is served without a row. The tests of this module
 //! send every route and every message as every kind of client.
@@ -42,32 +42,32 @@ macro_rules! table {
 }
 
 table! {
-    /// Check whether the process runs and accepts requests: `/health`, `/ready`.
+    /// A request to check whether the process runs and accepts requests: `/health`, `/ready`.
     Probe: Everybody,
-    /// Start TLS and log in on the protocol buffers port.
+    /// A request to start TLS and log in on the protocol buffers port.
     LogIn: Everybody,
-    /// Read information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the client's own
-    /// id.
+    /// A request to read information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the
+    /// client's own id.
     GetNodeInfo: Users,
 
     ReadObject: Granted(&[Get]),
     WriteObject: Granted(&[Put]),
-    /// Write an object, and get the stored object in the response (`returnbody`, `return_body`, `return_head`).
+    /// A request to write an object, and get the stored object in the response (`returnbody`, `return_body`, `return_head`).
     WriteAndReadObject: Granted(&[Put, Get]),
     DeleteObject: Granted(&[Delete]),
 
-    /// Read a data type, or a counter of the older kind.
+    /// A request to read a data type, or a counter of the older kind.
     ReadDataType: Granted(&[Get]),
     ChangeDataType: Granted(&[Put]),
-    /// Change a data type, and get its value in the response (`returnbody`, `return_body`, `returnvalue`).
+    /// A request to change a data type, and get its value in the response (`returnbody`, `return_body`, `returnvalue`).
     ChangeAndReadDataType: Granted(&[Put, Get]),
 
     ListKeys: Granted(&[ListKeys]),
-    /// List the keys of a bucket, and get its properties in the response (`/riak/B?keys=true`).
+    /// A request to list the keys of a bucket, and get its properties in the response (`/riak/B?keys=true`).
     ListKeysAndShowBucket: Granted(&[ListKeys, GetBucket]),
     ListBuckets: Granted(&[ListBuckets]),
     QueryIndex: Granted(&[Index]),
-    /// Query an index, and get the objects in the response (`return_body`).
+    /// A request to query an index, and get the objects in the response (`return_body`).
     QueryIndexAndRead: Granted(&[Index, Get]),
     MapReduce: Granted(&[MapReduce]),
     ShowPreflist: Granted(&[GetPreflist]),
@@ -77,7 +77,7 @@ table! {
     ShowBucketType: Granted(&[GetBucketType]),
     ChangeBucketType: Granted(&[SetBucketType]),
 
-    /// Show and change the cluster: `/cartwheel/...`, `/metrics`.
+    /// A request to show and change the cluster: `/cartwheel/...`, `/metrics`.
     Administer: Granted(&[Admin]),
 }
 

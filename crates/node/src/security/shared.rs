@@ -1,5 +1,5 @@
-//! The part of the security policy that the cluster stores. Operators can change it on any node, and gossip spreads it
-//! to all.
+//! Defines the part of the security policy that the cluster stores. Operators can change it on any node, and gossip
+//! spreads it to all.
 //!
 //! Each user, group, source and grant is a separate entry of the cluster's metadata. The name of an entry is a JSON
 //! list, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.

@@ -9,7 +9,7 @@ use super::Server;
 pub(crate) enum ListingRequest {
     /// The server first sends the listing's id, then its parts.
     Begin(Box<Listing>, oneshot::Sender<CallId>, PartSender),
-    /// Requests the next part, after the caller has taken the last one.
+    /// A request for the next part, after the caller has taken the last one.
     Next(CallId),
     Cancel(CallId),
 }

@@ -1,4 +1,4 @@
-//! The client side of TLS, for programs that send requests to nodes.
+//! Implements the client side of TLS, for programs that send requests to nodes.
 
 use std::io;
 use std::path::Path;

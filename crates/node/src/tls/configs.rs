@@ -1,4 +1,4 @@
-//! The TLS configurations of a node, made from its certificates.
+//! Creates the TLS configurations of a node from its certificates.
 
 use std::sync::Arc;
 

@@ -17,9 +17,9 @@ pub(super) struct OwnCertificate {
     pub node: String,
     pub path: PathBuf,
     pub chain: Vec<CertificateDer<'static>>,
-    /// Checks the certificate as the peers that this node calls do.
+    /// A verifier that checks the certificate as the peers that this node calls do.
     pub called: Arc<dyn ClientCertVerifier>,
-    /// Checks the certificate as the peers that call this node do.
+    /// A verifier that checks the certificate as the peers that call this node do.
     pub calling: Arc<WebPkiServerVerifier>,
 }
 

@@ -1,4 +1,4 @@
-//! The identity that the other side of a connection has proven.
+//! Defines the identity that the other side of a connection has proven.
 
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;

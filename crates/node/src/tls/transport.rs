@@ -1,4 +1,4 @@
-//! The node's side of TLS. An operator can replace the certificates while the node runs.
+//! Implements the node's side of TLS. An operator can replace the certificates while the node runs.
 
 use std::path::PathBuf;
 use std::sync::Arc;

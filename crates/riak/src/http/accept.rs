@@ -1,4 +1,4 @@
-//! The `Accept` and `Accept-Encoding` headers: selects the format of a response.
+//! Selects the format of a response from the `Accept` and `Accept-Encoding` headers.
 
 use http::HeaderMap;
 use http::header::{ACCEPT, ACCEPT_ENCODING, HeaderName};

@@ -1,4 +1,4 @@
-//! Data types: `/types/T/buckets/B/datatypes[/K]`, and Riak's older counters, `/buckets/B/counters/K`.
+//! Handles requests for data types, `/types/T/buckets/B/datatypes[/K]`, and Riak's older counters, `/buckets/B/counters/K`.
 //!
 //! The bucket type determines the kind of the values. The node's HTTP server looks up the properties of [`DataType::bucket`],
 //! passes them to [`DataType::check_bucket`], and only then reads the body.

@@ -1,4 +1,4 @@
-//! DELETE of a key. The node writes a tombstone, like any other value.
+//! Handles the DELETE of a key. The node writes a tombstone, like any other value.
 
 use std::time::Duration;
 

@@ -30,7 +30,6 @@ pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
     })
 }
 
-/// Parses the context in the header `name`, if there is one.
 pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>, Refusal> {
     let Some(header) = headers.get(name) else { return Ok(None) };
     let bytes =

@@ -1,4 +1,4 @@
-//! GET and HEAD of a key.
+//! Handles GET and HEAD of a key.
 
 use std::time::{Duration, SystemTime};
 

@@ -1,5 +1,5 @@
-//! The case of header names. HTTP ignores it, but some of Riak's clients do not: those for PHP and Erlang find the context
-//! only in `X-Riak-Vclock`, not in `x-riak-vclock`.
+//! Determines the case of header names. HTTP ignores it, but some of Riak's clients do not: those for PHP and Erlang
+//! find the context only in `X-Riak-Vclock`, not in `x-riak-vclock`.
 
 use super::fields::{INDEX_PREFIX, META_PREFIX};
 

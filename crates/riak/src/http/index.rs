@@ -1,4 +1,4 @@
-//! Queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
+//! Handles queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageError, Entry, Listing};

@@ -1,4 +1,4 @@
-//! The `Link` header, which contains links to other keys.
+//! Handles the `Link` header, which contains links to other keys.
 
 use std::fmt;
 

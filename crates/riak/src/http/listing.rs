@@ -120,7 +120,8 @@ impl List {
         json!({ "error": index::reason(error) }).to_string().into()
     }
 
-    /// Returns the response to an error that is not reported in the body of the listing. `None`: use [`error`](Self::error).
+    /// Returns the response to an error that is not reported in the body of the listing. `None`: the caller must use
+    /// [`error`](Self::error).
     pub fn refusal(&self, error: &CoverageError) -> Option<Response> {
         match error {
             // For an unknown bucket type, Riak responds with its general page for unknown paths.

@@ -22,7 +22,7 @@ pub struct BucketProps {
 pub enum PropsVerb {
     Show,
     Set,
-    /// Resets the bucket to the properties of its type. [`BucketProps::done`] creates the response.
+    /// The request resets the bucket to the properties of its type. [`BucketProps::done`] creates the response.
     Reset,
 }
 

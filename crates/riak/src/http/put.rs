@@ -1,4 +1,4 @@
-//! PUT and POST of a key, and POST to a bucket, for which the node generates the key.
+//! Handles PUT and POST of a key, and POST to a bucket, for which the node generates the key.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The query string: quorums, timeouts and other options.
+//! Parses the query string: quorums, timeouts and other options.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The errors in requests, with the texts that clients get.
+//! Defines the errors in requests, with the texts that clients get.
 
 use http::StatusCode;
 

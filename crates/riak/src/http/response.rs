@@ -1,4 +1,4 @@
-//! Responses without an object.
+//! Creates responses without an object.
 
 use std::fmt::{Display, Write};
 

@@ -1,4 +1,4 @@
-//! Responses with several versions (status 300): a list of their tags, or a multipart body with all versions.
+//! Creates responses with several versions (status 300): a list of their tags, or a multipart body with all versions.
 
 use bytes::Bytes;
 use cartwheel_core::Answer;

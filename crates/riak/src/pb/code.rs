@@ -1,4 +1,4 @@
-//! Message codes. The code is the byte before the message.
+//! Defines message codes. The code is the byte before the message.
 
 pub const ERROR_RESP: u8 = 0;
 pub const PING_REQ: u8 = 1;

@@ -1,4 +1,4 @@
-//! Frames. A frame consists of the length of the rest (`u32`, big-endian), the message code (`u8`) and the message.
+//! Encodes and decodes frames. A frame consists of the length of the rest (`u32`, big-endian), the message code (`u8`) and the message.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

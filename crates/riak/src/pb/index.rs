@@ -1,4 +1,4 @@
-//! Queries of secondary indexes.
+//! Handles queries of secondary indexes.
 
 use bytes::Bytes;
 use cartwheel_core::coverage::{Entry, Listing};

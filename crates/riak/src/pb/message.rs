@@ -1,5 +1,5 @@
-//! The messages of the protocol in proto2, with the names and numbers of Riak's own definitions. The structs were written from
-//! the facts of the protocol.
+//! Defines the messages of the protocol in proto2, with the names and numbers of Riak's own definitions. The structs
+//! were written from the facts of the protocol.
 //!
 //! A missing optional field (`None`) means that the bucket's property applies. This differs from `false` and 0. If a `required`
 //! field is missing, it is read as its empty value, like in Riak.

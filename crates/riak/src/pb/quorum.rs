@@ -1,5 +1,5 @@
-//! The encoding of quorums as 32-bit numbers. Small numbers stand for themselves. The words, such as `all`, have numbers just
-//! below the largest one.
+//! Defines the encoding of quorums as 32-bit numbers. Small numbers stand for themselves. The words, such as `all`,
+//! have numbers just below the largest one.
 
 use cartwheel_core::Quorum;
 

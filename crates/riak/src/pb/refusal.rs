@@ -1,4 +1,4 @@
-//! The errors in requests, with the texts that clients get. The texts are Riak's, because clients compare them.
+//! Defines the errors in requests, with the texts that clients get. The texts are Riak's, because clients compare them.
 
 use bytes::Bytes;
 use cartwheel_core::{ClientError, InvalidRequest, QuorumKind, UnmetCondition};

@@ -1,5 +1,5 @@
-//! The ids of requests. The client chooses the id, and sends the same id if it repeats the request, so that the request is not
-//! executed twice.
+//! Defines the ids of requests. The client chooses the id, and sends the same id if it repeats the request, so that the
+//! request is not executed twice.
 //!
 //! Riak's messages have no such id. In Cartwheel, all messages that write have the field `request_id` with the number 1000. It
 //! contains 16 bytes: the big-endian form of the 32 digits in the HTTP header `X-Cartwheel-Request-Id`. Riak ignores unknown

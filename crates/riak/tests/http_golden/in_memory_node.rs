@@ -1,4 +1,4 @@
-//! An in-memory store that takes the place of a node. It uses the core to apply writes, but has no cluster.
+//! Provides an in-memory store that takes the place of a node. It uses the core to apply writes, but has no cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

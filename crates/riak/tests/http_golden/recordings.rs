@@ -1,4 +1,4 @@
-//! The recordings, and the writes that must precede them.
+//! Lists the recordings, and the writes that must precede them.
 
 pub struct Recording {
     pub text: &'static str,

@@ -47,7 +47,6 @@ fn summarise(report: &Report) {
     );
 }
 
-/// Converts the measurements of a run into the points of the figure.
 fn points(report: &Report) -> Vec<figure::Point> {
     let point = |entries: &[TimelineEntry]| {
         let span_ms = 250 * entries.len() as u64;

@@ -27,7 +27,6 @@ impl Scenario {
 }
 
 impl WorkloadSpec {
-    /// Returns whether any visit can write.
     fn has_writes(&self) -> bool {
         let reads_only = match &self.kind {
             KindSpec::Cart { .. } => false,

@@ -253,7 +253,7 @@ impl Simulator<'_> {
         self.keep_down(node, was_running, lasts);
     }
 
-    /// Stops a node cleanly.
+    /// Stops a node cleanly. The node starts again after `lasts`.
     fn restart(&mut self, node: u32, lasts: Span) {
         let was_running = self.processes[node as usize].node.take().is_some();
         if was_running {

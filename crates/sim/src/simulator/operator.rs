@@ -181,7 +181,6 @@ impl MembershipTask {
         };
     }
 
-    /// Checks whether the change of this task is part of the state `cluster`.
     fn is_done_in(&self, cluster: &Cluster) -> bool {
         let at_least = |node: NodeId, status: MemberStatus| cluster.status(node) >= Some(status);
         let node = NodeId(u64::from(self.node) + 1);

@@ -44,7 +44,6 @@ impl Simulator<'_> {
         self.attempt_setting_task(task);
     }
 
-    /// Returns the bucket of the workload that has this number.
     pub(super) fn bucket(&self, number: u32) -> Bucket {
         let name = self.scenario.workload.kind.bucket(number).into_bytes();
         Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name }

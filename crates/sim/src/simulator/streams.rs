@@ -133,7 +133,6 @@ impl<R: Rng> Stream<R> {
 }
 
 impl From<u64> for Draws {
-    /// Creates the random numbers of the event with this seed.
     fn from(seed: u64) -> Self {
         Self(SplitMix64(seed))
     }

@@ -139,7 +139,6 @@ impl Report {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
-    /// Returns the names of the promises that were kept.
     fn kept_promises(&self) -> Vec<String> {
         let kept = self.promises.iter().filter(|(_, broken)| broken.count == 0);
         kept.map(|(promise, _)| promise.to_string()).collect()

@@ -1,4 +1,4 @@
-//! The background threads of the database: one flushes generations to tables, and one merges tables.
+//! Runs the background threads of the database: one flushes generations to tables, and one merges tables.
 //!
 //! There are two threads, so that a long merge does not delay a flush, which would stall the writer. A thread does not
 //! start a flush or a merge for which the disk has too little free space. It tries again later. Until then, the store

@@ -1,4 +1,4 @@
-//! Batches of changes that are applied together, and their format in the journal.
+//! Defines batches of changes that are applied together, and their format in the journal.
 //!
 //! A batch consists of its changes, one after the other. All numbers are little-endian:
 //!
@@ -39,7 +39,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Creates an empty batch with space for this number of changes.
     pub fn with_capacity(changes: usize) -> Self {
         Self { changes: Vec::with_capacity(changes), bytes: 0 }
     }
@@ -116,7 +115,6 @@ pub struct BatchWriter<'a> {
 }
 
 impl<'a> BatchWriter<'a> {
-    /// Begins with the changes in `batch`.
     pub fn new(database: &'a Database, batch: Batch) -> Self {
         Self { database, batch }
     }

@@ -1,4 +1,4 @@
-//! The files of a journal, in a directory on a real disk.
+//! Manages the files of a journal, in a directory on a real disk.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

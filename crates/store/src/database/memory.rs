@@ -1,4 +1,4 @@
-//! The writes that are not in tables yet.
+//! Keeps the writes that are not in tables yet.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

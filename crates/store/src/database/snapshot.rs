@@ -1,5 +1,5 @@
-//! Snapshots of the database. A snapshot contains only whole batches, and later writes, flushes and compactions do not
-//! change it.
+//! Implements snapshots of the database. A snapshot contains only whole batches, and later writes, flushes and
+//! compactions do not change it.
 
 use std::iter::{self, Peekable};
 use std::ops::Bound;

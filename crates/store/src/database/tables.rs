@@ -1,5 +1,5 @@
-//! Tables on the disk, which the library `lsm-tree` writes and reads. Only its tables, its lists of tables and its
-//! compaction are used. The memory, the journal and the snapshots are implemented in this crate.
+//! Manages tables on the disk, which the library `lsm-tree` writes and reads. Only its tables, its lists of tables and
+//! its compaction are used. The memory, the journal and the snapshots are implemented in this crate.
 
 use std::fs::{self, File};
 use std::io::{self, BufReader};
@@ -27,8 +27,8 @@ const CACHE_BYTES: u64 = 32 << 20;
 /// The maximum number of table files that are kept open.
 const FILES_MAX: usize = 256;
 
-/// Tells `lsm-tree` that earlier versions of all keys can be dropped. No reader needs them, because each reader holds
-/// the tables that it reads.
+/// The sequence number that tells `lsm-tree` that earlier versions of all keys can be dropped. No reader needs them,
+/// because each reader holds the tables that it reads.
 pub const DROP_OLD_VERSIONS: SeqNo = SeqNo::MAX >> 1;
 
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);

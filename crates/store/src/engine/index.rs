@@ -1,4 +1,4 @@
-//! The index of the keys in each bucket, and of the index entries of their values.
+//! Maintains the index of the keys in each bucket, and of the index entries of their values.
 //!
 //! An [`Indexer`], which is a pure function of the client API, determines the entries of a value. Each key also has an
 //! entry for itself.
@@ -37,7 +37,7 @@ const SCANNED_MAX: usize = 16_384;
 /// Determines which index entries a value has.
 #[derive(Clone, Copy, Debug)]
 pub struct Indexing {
-    /// Identifies the indexer. If another version built the existing index, the store builds it again.
+    /// The version of the indexer. If another version built the existing index, the store builds it again.
     pub version: u32,
     pub indexer: Indexer,
 }
@@ -72,7 +72,6 @@ impl Indexing {
 }
 
 impl Engine {
-    /// Adds the changes of the index to `batch`.
     pub(super) fn index_entries(
         &self,
         batch: &mut Batch,

@@ -1,4 +1,4 @@
-//! A cache of decoded records that were recently read or replaced. Reads from the cache need no lookup and no checksum.
+//! Implements a cache of decoded records that were recently read or replaced. Reads from the cache need no lookup and no checksum.
 
 use std::sync::Mutex;
 

@@ -1,4 +1,4 @@
-//! Tests of the engine with damaged files, and of backups.
+//! Tests the engine with damaged files, and tests backups.
 
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
@@ -100,7 +100,6 @@ fn create_damaged_directory(
     (dir, store)
 }
 
-/// Counts the records that are still as they were written.
 fn count_intact(engine: &Engine) -> u64 {
     let is_intact = |n: &u64| {
         let held = engine.read(&key(*n)).expect("readable");

@@ -1,4 +1,4 @@
-//! The index of tombstones.
+//! Maintains the index of tombstones.
 //!
 //! A directory of a release without this index gets one when it is opened. The marker that the index is complete is
 //! written last. So if a crash or a damaged block interrupts the building, the next start builds the index again.
@@ -16,7 +16,6 @@ pub fn is_reapable(record: &Record) -> bool {
     !record.siblings.is_empty() && !record.siblings.is_found() && record.hints.is_empty()
 }
 
-/// Adds the change of the index to `batch`.
 pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before, now, .. }: &RecordChange) {
     match (before.as_ref().is_some_and(is_reapable), now.as_ref().is_some_and(is_reapable)) {
         (false, true) => batch.insert(Keyspace::Tombstones, disk_key, []),

@@ -1,4 +1,4 @@
-//! Tests of the values that the core gets at each start: the store id, the boot number, and the first boot since which
+//! Tests the values that the core gets at each start: the store id, the boot number, and the first boot since which
 //! every stop was clean.
 
 use std::fs;

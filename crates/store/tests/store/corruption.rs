@@ -1,4 +1,4 @@
-//! Tests of damaged records. The store must detect the damage, and must not overwrite the record.
+//! Tests damaged records. The store must detect the damage, and must not overwrite the record.
 
 use std::path::Path;
 

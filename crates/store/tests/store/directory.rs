@@ -1,4 +1,4 @@
-//! Tests of directories that the store refuses. Each error says what is wrong, where, and what was expected.
+//! Tests directories that the store refuses. Each error says what is wrong, where, and what was expected.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Tests of a disk that is full of the store's own data.
+//! Tests a disk that is full of the store's own data.
 
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;

@@ -1,4 +1,4 @@
-//! Tests of the cluster state, which is saved beside the records, and of directories with missing or foreign files.
+//! Tests the cluster state, which is saved beside the records, and directories with missing or foreign files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

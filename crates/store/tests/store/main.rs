@@ -1,4 +1,4 @@
-//! Tests of the store, used in the same way as by the driver of a node.
+//! Tests the store, and uses it in the same way as the driver of a node.
 
 mod boots;
 mod corruption;

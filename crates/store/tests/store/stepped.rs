@@ -1,4 +1,4 @@
-//! Tests of a store whose workers the caller runs step by step.
+//! Tests a store whose workers the caller runs step by step.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

@@ -1,4 +1,4 @@
-//! A small driver, which submits requests and waits for their completions.
+//! Provides a small driver, which submits requests and waits for their completions.
 
 use std::cell::Cell;
 use std::path::Path;

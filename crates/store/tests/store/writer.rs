@@ -1,6 +1,6 @@
-//! A program that writes until it is killed or its store fails, and a check of everything that it has reported. All updates that were
-//! reported as synced must exist. The index of tombstones must contain exactly the tombstones. The cluster state must
-//! be one that was saved, and not older than the last one reported.
+//! Provides a program that writes until it is killed or its store fails, and a check of everything that it has
+//! reported. All updates that were reported as synced must exist. The index of tombstones must contain exactly the
+//! tombstones. The cluster state must be one that was saved, and not older than the last one reported.
 //!
 //! The program is this test binary. An environment variable tells it to write instead of running the tests.
 
@@ -73,7 +73,6 @@ pub struct Promises {
 }
 
 impl Promises {
-    /// Prepares for the reports of another boot.
     pub fn begin_boot(&mut self) {
         self.boot = 0;
     }

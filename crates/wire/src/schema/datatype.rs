@@ -1,5 +1,5 @@
-//! Data types. Each dot is encoded as two numbers: the position of its actor in the value's clock, counted from 0, and its
-//! counter.
+//! Defines the messages for data types. Each dot is encoded as two numbers: the position of its actor in the value's
+//! clock, counted from 0, and its counter.
 
 use super::version::Vector;
 use super::{BoundedList, NoData};

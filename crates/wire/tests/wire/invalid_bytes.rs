@@ -1,4 +1,4 @@
-//! Tests with invalid bytes: random ones, and valid ones that were damaged on a disk or changed by a client.
+//! Tests decoding with invalid bytes: random ones, and valid ones that were damaged on a disk or changed by a client.
 
 use bytes::Bytes;
 use cartwheel_core::Key;

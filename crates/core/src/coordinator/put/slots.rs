@@ -1,5 +1,5 @@
-//! The slots of a put, one for each home. A slot records which node must store the write for the home, and whether it
-//! has done so.
+//! Tracks the slots of a put, one for each home. A slot records which node must store the write for the home, and
+//! whether it has done so.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! The identity of a member for failure detection. It stands for a node in one of its boots.
+//! Defines the identity of a member for failure detection. It stands for a node in one of its boots.
 
 use crate::id::NodeId;
 
@@ -8,9 +8,9 @@ use crate::id::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Identity {
     pub node: NodeId,
-    /// Increases with every start of the node.
+    /// A number that increases with every start of the node.
     pub boot: u64,
-    /// Increases whenever the node learns that it was declared down.
+    /// A number that increases whenever the node learns that it was declared down.
     pub renewal: u32,
 }
 

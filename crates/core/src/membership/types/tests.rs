@@ -19,7 +19,7 @@ enum Step {
     Activate,
     Update(Props),
     SetBucketProps(Props),
-    /// Sets or removes an entry of the metadata.
+    /// A step that sets or removes an entry of the metadata.
     SetMetadata(Option<u8>),
 }
 

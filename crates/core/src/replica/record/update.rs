@@ -1,4 +1,4 @@
-//! The updates that the core sends to a store, and the pure function that applies them to a record.
+//! Defines the updates that the core sends to a store, and the pure function that applies them to a record.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -13,7 +13,7 @@ use crate::version::{Actor, Digest, Dot, Policy, SIBLINGS_MAX, Siblings};
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Update {
-    /// Issue a dot for a client's write, and add the write to the record.
+    /// The store must issue a dot for a client's write, and add the write to the record.
     Coordinate {
         /// The write. It is behind a pointer to keep `Update` small, because every storage request is moved several
         /// times.
@@ -32,38 +32,38 @@ pub enum Update {
         policy: Policy,
         flaw: Option<Flaw>,
     },
-    /// Merge a state from another node into the record. Add a hint for `owed`, the home that this node replaces as a
-    /// fallback.
+    /// The store must merge a state from another node into the record, and add a hint for `owed`, the home that this node
+    /// replaces as a fallback.
     Merge { siblings: Siblings, owed: Option<NodeId>, policy: Policy },
-    /// Add a hint for `home` to the existing record.
+    /// The store must add a hint for `home` to the existing record.
     Owe { home: NodeId },
-    /// Replace the hint for `home`, which is no longer a home of the key, with hints for the homes in `to`. If there are
-    /// none, the hint is deleted without a replacement, and this node keeps the key itself.
+    /// The store must replace the hint for `home`, which is no longer a home of the key, with hints for the homes in
+    /// `to`. If there are none, the hint is deleted without a replacement, and this node keeps the key itself.
     Redirect { home: NodeId, to: Vec<NodeId> },
-    /// Change nothing. Once this update is durable, all earlier updates are durable too.
+    /// This update changes nothing. Once this update is durable, all earlier updates are durable too.
     Confirm,
-    /// Delete the record, which has the state `held`, because this node need not keep it: all homes store this state
-    /// durably, or all nodes have agreed to reap this tombstone. The record stays if its state is a different one by
-    /// now, or if it has hints.
+    /// The store must delete the record, which has the state `held`, because this node need not keep it: all homes
+    /// store this state durably, or all nodes have agreed to reap this tombstone. The record stays if its state is a
+    /// different one by now, or if it has hints.
     Drop { held: Digest },
-    /// Delete the hint for `home`, because `home` durably stores the state `delivered`. The hint stays if the state
-    /// of the record is a different one by now.
+    /// The store must delete the hint for `home`, because `home` durably stores the state `delivered`. The hint stays
+    /// if the state of the record is a different one by now.
     Settle { home: NodeId, delivered: Digest, settled: AfterLastHint },
-    /// Rebuild a damaged record from the merged state of the other homes. If that is empty, no record is created. This
-    /// is the only update that the store applies to a record that fails its checksum. It then treats the record as
-    /// missing. If the record can be read again by now, the state is merged into it.
+    /// The store must rebuild a damaged record from the merged state of the other homes. If that is empty, no record is
+    /// created. This is the only update that the store applies to a record that fails its checksum. It then treats the
+    /// record as missing. If the record can be read again by now, the state is merged into it.
     Salvage { siblings: Siblings, policy: Policy },
-    /// Apply an [`Update::Coordinate`], unless it leaves siblings that take more than `siblings_bytes_max`, and more than
-    /// before, or more than [`SIBLINGS_MAX`] siblings, and more than before.
+    /// The store must apply an [`Update::Coordinate`], unless it leaves siblings that take more than
+    /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`] siblings, and more than before.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
 }
 
 /// Decides what happens to a record when its last hint is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AfterLastHint {
-    /// Keep the record, because this node is a home of the key, or because other homes may lack it.
+    /// The store must keep the record, because this node is a home of the key, or because other homes may lack it.
     KeepRecord,
-    /// Delete the record, because this node was only a fallback.
+    /// The store must delete the record, because this node was only a fallback.
     DropRecord,
 }
 
@@ -94,7 +94,6 @@ pub enum UpdateError {
 }
 
 impl Update {
-    /// Returns the size of the values that the update contains, in bytes.
     pub fn value_bytes(&self) -> u64 {
         match self {
             Self::Coordinate { write, .. } => write.value.value_bytes(),

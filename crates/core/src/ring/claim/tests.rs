@@ -1,4 +1,4 @@
-//! The promises of [`claim_homes`], checked with random histories of members.
+//! Checks the promises of [`claim_homes`] with random histories of members.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Messages about buckets and bucket types: their content and their properties.
+//! Defines messages about buckets and bucket types: their content and their properties.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};

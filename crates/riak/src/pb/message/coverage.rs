@@ -1,4 +1,4 @@
-//! Messages about the location of data.
+//! Defines messages about the location of data.
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,4 +1,4 @@
-//! Messages about data types, and about Riak's older counters.
+//! Defines messages about data types, and about Riak's older counters.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};

@@ -1,4 +1,4 @@
-//! Messages about secondary indexes.
+//! Defines messages about secondary indexes.
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};

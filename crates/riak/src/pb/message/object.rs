@@ -1,4 +1,4 @@
-//! Messages about a single key.
+//! Defines messages about a single key.
 
 use bytes::Bytes;
 use prost::Message;

@@ -1,4 +1,4 @@
-//! Messages about the connection itself, and messages that the node only refuses.
+//! Defines messages about the connection itself, and messages that the node only refuses.
 
 use bytes::Bytes;
 use prost::Message;

@@ -29,9 +29,9 @@ pub struct Campaign {
 /// The reaction of a campaign to a failed run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnFailure {
-    /// Stop at the first failing seed. All seeds before it are run, so the number of threads does not matter.
+    /// The campaign stops at the first failing seed. All seeds before it are run, so the number of threads does not matter.
     Stop,
-    /// Run all seeds.
+    /// The campaign runs all seeds.
     KeepGoing,
 }
 

@@ -28,11 +28,11 @@ pub struct OutgoingRequest {
 /// The instruction that a client gives the simulator: send a request, wait, or stop.
 #[derive(Debug)]
 pub enum NextStep {
-    /// Send this request to a node.
+    /// The client sends this request to a node.
     Ask(OutgoingRequest),
-    /// Begin a visit in this many nanoseconds.
+    /// The client begins a visit in this many nanoseconds.
     Think(u64),
-    /// Stop, because there are no more visits to make.
+    /// The client stops, because there are no more visits to make.
     Rest,
 }
 

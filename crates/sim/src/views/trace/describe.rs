@@ -156,7 +156,6 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     }
 }
 
-/// Returns the key of an event that a node reported.
 fn key_of(event: &Event) -> Option<&Key> {
     match event {
         Event::SloppyWrite { key }

@@ -35,9 +35,9 @@ const STEP_MAX: u64 = 1 << 20;
 /// The entries of a batch take effect in order.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Entry {
-    /// Sets or removes a key: the keyspace, the key, and the new value. `None`: the key is removed.
+    /// A change that sets or removes a key: the keyspace, the key, and the new value. `None`: the key is removed.
     Change(u64, Slice, Option<Slice>),
-    /// Removes all keys of a keyspace.
+    /// A change that removes all keys of a keyspace.
     Clear(u64),
 }
 

@@ -1,4 +1,4 @@
-//! A directory in the state after a power cut: all synced changes, and a random part of the others.
+//! Simulates a directory in the state after a power cut: all synced changes, and a random part of the others.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -42,7 +42,7 @@ pub enum Change {
         name: String,
         node: Option<Node>,
     },
-    /// Renames `node`, atomically.
+    /// An atomic renaming of `node`.
     Rename {
         from: (Node, String),
         to: (Node, String),
@@ -70,7 +70,6 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Reads the current content of the directory `path`.
     pub fn read(path: &Path) -> Self {
         let mut disk = Self::default();
         disk.add(path, ROOT);
