@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::corpus::Corpus;
-use cartwheel_sim::fuzz::{Campaign, OnFailure, Shard, fuzz, fuzz_with_corpus};
+use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
 use cartwheel_sim::report::Counter;
 use cartwheel_sim::{Report, Scenario};
 
@@ -204,7 +204,7 @@ fn search(
     let seeds = shard.seeds(args.seeds.clone());
     let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
     let bar = progress_bar(Some(shard.count(&args.seeds)), template);
-    let on_failure = if args.keep_going { OnFailure::KeepGoing } else { OnFailure::Stop };
+    let on_failure = if args.keep_going { FailurePolicy::KeepGoing } else { FailurePolicy::Stop };
     let end = args.budget.and_then(|budget| Instant::now().checked_add(budget));
     let totals = Mutex::new(ProgressTotals::default());
     let threads = threads(args.threads);

@@ -42,9 +42,13 @@ pub type Rules = EffectiveProps;
 #[deprecated(note = "renamed to `UpdateError`")]
 pub use crate::replica::UpdateError as Refused;
 
-/// The former name of [`AfterLastHint`](crate::replica::AfterLastHint).
-#[deprecated(note = "renamed to `AfterLastHint`")]
-pub use crate::replica::AfterLastHint as Settled;
+/// The former name of [`LastHintAction`](crate::replica::LastHintAction).
+#[deprecated(note = "renamed to `LastHintAction`")]
+pub use crate::replica::LastHintAction as Settled;
+
+/// A former name of [`LastHintAction`](crate::replica::LastHintAction).
+#[deprecated(note = "renamed to `LastHintAction`")]
+pub use crate::replica::LastHintAction as AfterLastHint;
 
 /// The former name of [`WriteContent`](crate::replica::WriteContent).
 #[deprecated(note = "renamed to `WriteContent`")]

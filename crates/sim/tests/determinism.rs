@@ -1,6 +1,6 @@
 //! The same seed must give the same digest, on every machine and with any number of threads.
 
-use cartwheel_sim::fuzz::{OnFailure, fuzz};
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
 use cartwheel_sim::{Scenario, run, run_and_spell_out, swarm};
 
 /// The expected digests of swarm seeds. Every change of the core's behaviour changes them, whether it was intended or
@@ -26,7 +26,7 @@ fn the_number_of_threads_does_not_matter() {
             seen.lock().unwrap().push((report.seed, report.trace_digest.clone()));
             true
         };
-        fuzz(0..20, threads, OnFailure::KeepGoing, swarm::scenario, note);
+        fuzz(0..20, threads, FailurePolicy::KeepGoing, swarm::scenario, note);
         let mut seen = seen.into_inner().unwrap();
         seen.sort();
         seen

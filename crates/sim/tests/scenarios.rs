@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::fuzz::{OnFailure, fuzz};
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
 use cartwheel_sim::report::Promise;
 use cartwheel_sim::shrink::Symptom;
 use cartwheel_sim::{Scenario, museum, run, swarm};
@@ -51,7 +51,7 @@ fn every_file_holds_what_it_expects() {
 fn data_types_have_the_result_of_all_operations() {
     for name in ["counter", "set", "map", "random"] {
         let scenario = load(&format!("datatypes/{name}.toml"));
-        let found = fuzz(0..25, 2, OnFailure::Stop, |_| scenario.clone(), |_| true);
+        let found = fuzz(0..25, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
         assert!(found.failures.is_empty(), "{}", found.failures[0]);
     }
 }
@@ -61,7 +61,7 @@ fn data_types_have_the_result_of_all_operations() {
 fn an_increment_that_is_counted_twice_is_found() {
     let flaw = Some(Flaw::RetryNewCoordinator);
     let scenario = Scenario { flaw, ..load("datatypes/counter.toml") };
-    let found = fuzz(0..100, 2, OnFailure::Stop, |_| scenario.clone(), |_| true);
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
     let text = found.failures.first().map(ToString::to_string).unwrap_or_default();
     assert!(text.contains("Merged"), "{text}");
 }
@@ -86,10 +86,15 @@ fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
 fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let flaw = Some(Flaw::AmnesiaReusesActor);
     let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
-    let found = fuzz(0..100, 2, OnFailure::Stop, |_| scenario.clone(), |_| true);
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
     assert!(!found.failures.is_empty(), "the cart scenario does not see the flaw");
-    let swarm =
-        fuzz(0..400, 2, OnFailure::KeepGoing, |seed| Scenario { flaw, ..swarm::scenario(seed) }, |_| true);
+    let swarm = fuzz(
+        0..400,
+        2,
+        FailurePolicy::KeepGoing,
+        |seed| Scenario { flaw, ..swarm::scenario(seed) },
+        |_| true,
+    );
     let lost = swarm.failures.iter().find(|report| report.lost_writes > 0);
     let lost = lost.expect("the swarm does not see the flaw lose a write");
     assert!(lost.lost[0].contains("whose writer had never been shown it"), "{}", lost.lost[0]);
@@ -103,7 +108,8 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
     let report = run(&Scenario { flaw, ..scenario }, 1);
     assert!(report.promises[&Promise::NoUndo].count > 0 && report.lost_writes == 1, "{report}");
-    let found = fuzz(0..100, 2, OnFailure::Stop, |seed| Scenario { flaw, ..swarm::scenario(seed) }, |_| true);
+    let found =
+        fuzz(0..100, 2, FailurePolicy::Stop, |seed| Scenario { flaw, ..swarm::scenario(seed) }, |_| true);
     let report = found.failures.first().expect("the swarm does not see the flaw");
     let symptom = Symptom::of(report).expect("it is red");
     let cause = symptom.cause(report);
@@ -142,7 +148,7 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 
 #[test]
 fn the_general_swarm_is_green() {
-    let campaign = fuzz(0..500, 2, OnFailure::KeepGoing, swarm::scenario, |_| true);
+    let campaign = fuzz(0..500, 2, FailurePolicy::KeepGoing, swarm::scenario, |_| true);
     assert_eq!(campaign.seeds, 500);
     let failed: Vec<String> =
         campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();

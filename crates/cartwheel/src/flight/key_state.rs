@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::id::{NodeId, StoreId};
-use cartwheel_core::replica::{AfterLastHint, Update};
+use cartwheel_core::replica::{LastHintAction, Update};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::version::{Dot, Siblings};
 use cartwheel_core::{Event, Input, Key, Output};
@@ -141,7 +141,7 @@ impl RecordedKey {
     fn deletes_record(&self, update: &Update) -> bool {
         match update {
             Update::Drop { .. } => true,
-            Update::Settle { home, settled: AfterLastHint::DropRecord, .. } => {
+            Update::Settle { home, settled: LastHintAction::DropRecord, .. } => {
                 self.hinted_homes.iter().all(|hinted| hinted == home)
             }
             _ => false,

@@ -14,7 +14,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
-pub use self::update::{AfterLastHint, Change, Update, UpdateError};
+pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::datatype::Mutation;
 use crate::id::{NodeId, RequestId};
 use crate::time::WallTime;

@@ -40,7 +40,7 @@ use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{AfterLastHint, Change, Update, Write, WriteContent};
+use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::{Policy, Siblings, Version};
@@ -425,7 +425,7 @@ impl Oracle {
             }
             Update::Settle { home, delivered, settled } => {
                 let is_gone =
-                    *settled == AfterLastHint::DropRecord && snapshot.disk(name(node)).read(key).is_empty();
+                    *settled == LastHintAction::DropRecord && snapshot.disk(name(node)).read(key).is_empty();
                 if before.digest() == *delivered {
                     let removal = (Removal { node: name(node), key, state: before }, is_gone);
                     let (losses, findings) = (&self.known.losses, &mut self.findings);

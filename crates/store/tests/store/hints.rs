@@ -1,7 +1,7 @@
 //! The index of hints must always match the hints in the records.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{AfterLastHint, Update, UpdateError};
+use cartwheel_core::replica::{LastHintAction, Update, UpdateError};
 use cartwheel_core::storage::HINT_PAGE_BYTES_MAX;
 use cartwheel_core::version::{Policy, Siblings};
 use tempfile::TempDir;
@@ -11,7 +11,7 @@ use crate::support::{key, put, put_with_hint, start, values};
 const HOME: NodeId = NodeId(0x0aff_ffff_ffff_ffff);
 const OTHER: NodeId = NodeId(0x0b00_0000_0000_0000);
 
-fn delete_hint(home: NodeId, siblings: &Siblings, settled: AfterLastHint) -> Update {
+fn delete_hint(home: NodeId, siblings: &Siblings, settled: LastHintAction) -> Update {
     Update::Settle { home, delivered: siblings.digest(), settled }
 }
 
@@ -32,13 +32,16 @@ fn a_hint_survives_restarts_until_it_is_deleted() {
     // After another write, the record is no longer in the delivered state, so the hint stays.
     store.apply(&cart, put(2, "bread")).expect("stored").expect("applied");
     store
-        .apply(&cart, delete_hint(HOME, siblings, AfterLastHint::DropRecord))
+        .apply(&cart, delete_hint(HOME, siblings, LastHintAction::DropRecord))
         .expect("stored")
         .expect("applied");
     assert_eq!(store.keys_with_hint_for(HOME), std::slice::from_ref(&cart));
 
     let now = store.read(&cart).expect("readable");
-    store.apply(&cart, delete_hint(HOME, &now, AfterLastHint::DropRecord)).expect("stored").expect("applied");
+    store
+        .apply(&cart, delete_hint(HOME, &now, LastHintAction::DropRecord))
+        .expect("stored")
+        .expect("applied");
     assert!(store.keys_with_hint_for(HOME).is_empty());
     assert!(store.read(&cart).expect("readable").is_empty(), "this node only stood in");
     store.close();
@@ -54,14 +57,14 @@ fn a_record_with_two_hints_stays_until_both_are_deleted() {
         store.apply(&cart, put_with_hint(1, "milk", Some(HOME))).expect("stored").expect("applied").siblings;
     store.apply(&cart, Update::Owe { home: OTHER }).expect("stored").expect("applied");
     store
-        .apply(&cart, delete_hint(HOME, &written, AfterLastHint::DropRecord))
+        .apply(&cart, delete_hint(HOME, &written, LastHintAction::DropRecord))
         .expect("stored")
         .expect("applied");
     assert!(store.keys_with_hint_for(HOME).is_empty());
     assert_eq!(store.keys_with_hint_for(OTHER), std::slice::from_ref(&cart));
     assert!(store.read(&cart).expect("readable").is_found());
     store
-        .apply(&cart, delete_hint(OTHER, &written, AfterLastHint::KeepRecord))
+        .apply(&cart, delete_hint(OTHER, &written, LastHintAction::KeepRecord))
         .expect("stored")
         .expect("applied");
     assert!(store.keys_with_hint_for(OTHER).is_empty());
@@ -129,7 +132,7 @@ fn a_missing_record_gets_no_hint() {
     let store = start(dir.path());
     let nothing = store.read(&key("alice")).expect("readable");
     assert_eq!(store.apply(&key("alice"), Update::Owe { home: HOME }), Ok(Err(UpdateError::NotFound)));
-    let deletion = delete_hint(HOME, &nothing, AfterLastHint::DropRecord);
+    let deletion = delete_hint(HOME, &nothing, LastHintAction::DropRecord);
     assert_eq!(store.apply(&key("alice"), deletion), Ok(Err(UpdateError::NotFound)));
     assert!(store.keys_with_hint_for(HOME).is_empty());
 }

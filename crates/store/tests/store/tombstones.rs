@@ -2,7 +2,7 @@
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{AfterLastHint, Update};
+use cartwheel_core::replica::{LastHintAction, Update};
 use tempfile::TempDir;
 
 use crate::support::{TestStore, delete, key, open, put, start};
@@ -43,7 +43,7 @@ fn a_tombstone_with_a_hint_is_left_out_until_the_hint_is_settled() {
     write_and_delete(&store, &key("alice"), 1, Some(HOME));
     assert_eq!(store.tombstones(), []);
     let delivered = store.read(&key("alice")).expect("readable").digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: AfterLastHint::KeepRecord };
+    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::KeepRecord };
     store.apply(&key("alice"), deletion).unwrap().unwrap();
     assert_eq!(store.tombstones(), [key("alice")]);
     store.apply(&key("alice"), Update::Owe { home: HOME }).unwrap().unwrap();

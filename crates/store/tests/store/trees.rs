@@ -3,7 +3,7 @@
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::replica::{AfterLastHint, Update};
+use cartwheel_core::replica::{LastHintAction, Update};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_core::version::{Digest, Siblings};
@@ -82,7 +82,7 @@ fn a_dropped_record_is_removed_from_its_tree() {
     let change = store.apply(&key("alice"), put_with_hint(1, "milk", Some(HOME))).unwrap().unwrap();
     assert_ne!(store.roots(), empty);
     let delivered = change.siblings.digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: AfterLastHint::DropRecord };
+    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::DropRecord };
     store.apply(&key("alice"), deletion).unwrap().unwrap();
     assert_eq!(store.roots(), empty);
 }

@@ -109,7 +109,7 @@ fn a_pass_goes_page_by_page_and_ends_when_all_hints_are_deleted() {
         assert_eq!(take_scan(&mut node), None, "the page is not over");
         assert!(reply(&mut node, &mut hints, op, Ok(())));
         let delivered = siblings.digest();
-        let deletion = Update::Settle { home: HOME, delivered, settled: AfterLastHint::DropRecord };
+        let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::DropRecord };
         assert_eq!(node.take_updates(), [(key.clone(), deletion)]);
     }
     finish_update(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
@@ -190,7 +190,7 @@ fn a_home_keeps_its_record_after_delivering_the_last_hint() {
     let ops = send_page(&mut node, &mut hints, &hinted);
     reply(&mut node, &mut hints, ops[0], Ok(()));
     let deletion =
-        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: AfterLastHint::KeepRecord };
+        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: LastHintAction::KeepRecord };
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 
@@ -206,7 +206,7 @@ fn a_record_that_may_lack_hints_is_kept_for_handoff() {
     let ops = send_page(&mut node, &mut hints, &hinted);
     reply(&mut node, &mut hints, ops[0], Ok(()));
     let deletion =
-        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: AfterLastHint::KeepRecord };
+        Update::Settle { home: HOME, delivered: hinted[0].1.digest(), settled: LastHintAction::KeepRecord };
     assert_eq!(node.take_updates(), [(hinted[0].0.clone(), deletion)]);
 }
 

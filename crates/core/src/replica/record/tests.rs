@@ -137,12 +137,12 @@ fn a_hint_is_deleted_only_if_the_current_state_was_delivered() {
     let delivered = record.siblings.digest();
 
     let (changed, _) = apply_update(&put(2, Context::EMPTY, 2), Some(&record));
-    let (kept, _) = apply_update(&delete_hint(delivered, AfterLastHint::DropRecord), Some(&changed));
+    let (kept, _) = apply_update(&delete_hint(delivered, LastHintAction::DropRecord), Some(&changed));
     assert_eq!(kept.hints, vec![HOME], "the home lacks the second write");
 
-    let (settled, _) = apply_update(&delete_hint(delivered, AfterLastHint::KeepRecord), Some(&record));
+    let (settled, _) = apply_update(&delete_hint(delivered, LastHintAction::KeepRecord), Some(&record));
     assert_eq!(settled.hints, vec![]);
-    assert_eq!(delete_hint(delivered, AfterLastHint::DropRecord).apply(Some(&record)).unwrap().0, None);
+    assert_eq!(delete_hint(delivered, LastHintAction::DropRecord).apply(Some(&record)).unwrap().0, None);
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn a_hint_follows_the_key_to_its_new_homes() {
     assert_eq!(change.newly_owed, [NodeId(9)]);
     assert_eq!(redirect(&[9]).apply(Some(&redirected)), Err(UpdateError::NotFound));
     let delivered = redirected.siblings.digest();
-    let deletion = Update::Settle { home: HOME, delivered, settled: AfterLastHint::KeepRecord };
+    let deletion = Update::Settle { home: HOME, delivered, settled: LastHintAction::KeepRecord };
     assert_eq!(deletion.apply(Some(&redirected)), Err(UpdateError::NotFound));
 }
 

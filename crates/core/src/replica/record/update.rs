@@ -48,7 +48,7 @@ pub enum Update {
     Drop { held: Digest },
     /// The store must delete the hint for `home`, because `home` durably stores the state `delivered`. The hint stays
     /// if the state of the record is a different one by now.
-    Settle { home: NodeId, delivered: Digest, settled: AfterLastHint },
+    Settle { home: NodeId, delivered: Digest, settled: LastHintAction },
     /// The store must rebuild a damaged record from the merged state of the other homes. If that is empty, no record is
     /// created. This is the only update that the store applies to a record that fails its checksum. It then treats the
     /// record as missing. If the record can be read again by now, the state is merged into it.
@@ -60,7 +60,7 @@ pub enum Update {
 
 /// Decides what happens to a record when its last hint is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum AfterLastHint {
+pub enum LastHintAction {
     /// The store must keep the record, because this node is a home of the key, or because other homes may lack it.
     KeepRecord,
     /// The store must delete the record, because this node was only a fallback.
@@ -152,7 +152,7 @@ impl Update {
             }
             Self::Settle { home, delivered, settled: after_last_hint } if record.has_hint(*home) => {
                 record.delete_hint(*home, *delivered);
-                is_kept = !record.hints.is_empty() || *after_last_hint == AfterLastHint::KeepRecord;
+                is_kept = !record.hints.is_empty() || *after_last_hint == LastHintAction::KeepRecord;
             }
             Self::Owe { .. } | Self::Redirect { .. } | Self::Drop { .. } | Self::Settle { .. } => {
                 return Err(UpdateError::NotFound);

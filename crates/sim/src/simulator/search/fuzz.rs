@@ -28,12 +28,16 @@ pub struct Campaign {
 
 /// The reaction of a campaign to a failed run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OnFailure {
+pub enum FailurePolicy {
     /// The campaign stops at the first failing seed. All seeds before it are run, so the number of threads does not matter.
     Stop,
     /// The campaign runs all seeds.
     KeepGoing,
 }
+
+/// The former name of [`FailurePolicy`].
+#[deprecated(note = "renamed to `FailurePolicy`")]
+pub use self::FailurePolicy as OnFailure;
 
 /// The part of the seeds that one of several machines runs: every `of`th seed, beginning with the `shard`th.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,7 +71,7 @@ impl Shard {
 pub fn fuzz(
     seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
-    on_failure: OnFailure,
+    on_failure: FailurePolicy,
     scenario: impl Fn(u64) -> Scenario + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
@@ -79,7 +83,7 @@ pub fn fuzz(
             let Some(seed) = next.lock().expect("no thread panics while it takes one").next() else { return };
             let report = crate::run(&scenario(seed), seed);
             let continues = progress(&report);
-            if !continues || (!report.expectations_hold && on_failure == OnFailure::Stop) {
+            if !continues || (!report.expectations_hold && on_failure == FailurePolicy::Stop) {
                 stop.store(true, Ordering::Relaxed);
             }
             campaign.lock().expect("no thread panics while it adds").add(report);
@@ -92,7 +96,7 @@ pub fn fuzz(
     });
     let mut campaign = campaign.into_inner().expect("no thread panics while it adds");
     campaign.failures.sort_by_key(|report| report.seed);
-    if on_failure == OnFailure::Stop {
+    if on_failure == FailurePolicy::Stop {
         // All seeds below the first failing one were run. Later ones depend on the threads, so they are dropped.
         campaign.failures.truncate(1);
     }
@@ -106,7 +110,7 @@ pub fn fuzz(
 pub fn fuzz_with_corpus(
     mut seeds: impl Iterator<Item = u64>,
     threads: usize,
-    on_failure: OnFailure,
+    on_failure: FailurePolicy,
     corpus: &mut Corpus,
     fresh: impl Fn(u64) -> Scenario + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
@@ -139,7 +143,7 @@ pub fn fuzz_with_corpus(
             }
         }
         whole.join(campaign);
-        if has_failed && on_failure == OnFailure::Stop {
+        if has_failed && on_failure == FailurePolicy::Stop {
             break;
         }
     }

@@ -9,7 +9,7 @@ use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::Scenario;
-use crate::simulator::search::fuzz::{OnFailure, fuzz};
+use crate::simulator::search::fuzz::{FailurePolicy, fuzz};
 use crate::simulator::search::shrink::Symptom;
 use crate::{run, swarm};
 
@@ -72,7 +72,7 @@ pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sy
     let of_seed = |seed| Scenario { flaw: Some(flaw), ..swarm::scenario(seed) };
     let mut from = 0;
     loop {
-        let campaign = fuzz(from..seeds_max, threads, OnFailure::Stop, of_seed, |report| {
+        let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, of_seed, |report| {
             simulated_ns
                 .lock()
                 .expect("no thread panics while it notes")
