@@ -292,8 +292,10 @@ impl DatabaseState {
         drop(self.tasks.wait(|state| state.frozen.is_empty() && !state.merges_are_due));
     }
 
+    /// Returns the number of flushes whose tables are not merged yet. The writer must not ask the trees for it, because a
+    /// merge locks its tree while it completes and syncs its last table.
     fn runs(&self) -> usize {
-        self.trees.iter().map(AbstractTree::l0_run_count).max().unwrap_or(0)
+        self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
     }
 
     fn flush_all(&self) {
@@ -622,6 +624,22 @@ mod tests {
             // Otherwise, a writer that waits would never end.
             db.shared.tasks.change(|state| state.is_closing = true);
             written.expect("the writer does not wait for the merge");
+        });
+    }
+
+    #[test]
+    fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
+        let (_dir, db) = create_database_that_merges();
+        let (done, is_done) = std::sync::mpsc::channel();
+        thread::scope(|scope| {
+            let _merge = db.shared.trees[Keyspace::Records as usize].get_version_history_lock();
+            scope.spawn(|| {
+                let mut batch = Batch::default();
+                batch.insert(Keyspace::Records, "a", "value");
+                db.write(batch).expect("written");
+                done.send(db.get(Keyspace::Records, b"b").expect("read")).expect("the test waits");
+            });
+            assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(None));
         });
     }
 

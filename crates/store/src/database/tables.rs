@@ -132,6 +132,8 @@ pub struct Tables {
     // The type of a version is private to `lsm-tree`, so only a closure can hold it.
     get: Box<Lookup>,
     range: Box<dyn Fn(KeyRange) -> TableEntries + Send + Sync>,
+    /// The number of flushes whose tables are not merged yet.
+    pub runs: usize,
 }
 
 impl Tables {
@@ -152,7 +154,7 @@ impl Tables {
             let entries = Tree::create_internal_range(version.clone(), &range, SeqNo::MAX, None);
             Box::new(entries.map(|entry| entry.map(|entry| (entry.key.user_key, entry.value))))
         };
-        Self { get: Box::new(get), range: Box::new(range) }
+        Self { get: Box::new(get), range: Box::new(range), runs: tree.l0_run_count() }
     }
 
     /// Reads the tables of a tree that cannot be opened. This includes all readable tables in its directory, even
@@ -173,7 +175,7 @@ impl Tables {
             let only = Bound::Included(key.to_vec());
             Ok(entries((only.clone(), only)).next().transpose()?.map(|(_, value)| value))
         };
-        Self { get: Box::new(get), range: Box::new(range) }
+        Self { get: Box::new(get), range: Box::new(range), runs: 0 }
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Slice>, EngineError> {
