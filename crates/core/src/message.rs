@@ -17,7 +17,7 @@ use bytes::Bytes;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-/// A message between two nodes. It may be lost, repeated, delayed or overtaken by later messages.
+/// A message may be lost, repeated, delayed or overtaken by later messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
     /// Reads and writes between a coordinator and a replica.
@@ -117,7 +117,7 @@ pub enum ForwardMessage {
     /// The sender asks the receiver to coordinate a put.
     Request {
         op: OpId,
-        /// The client's request id. It stays the same, however often the put is forwarded.
+        /// The client's request keeps this ID, however often the put is forwarded.
         request: RequestId,
         key: Key,
         /// The versions that the client had seen. The context also carries the time of the write: the latest time in
@@ -125,7 +125,6 @@ pub enum ForwardMessage {
         context: Context,
         value: WriteContent,
         needs: Needs,
-        /// The remaining time limit of the client's request.
         time_left: Duration,
     },
     /// The sender has begun to coordinate the put.
@@ -141,7 +140,7 @@ pub enum AntiEntropyMessage {
     /// The leader asks which of at most [`NODES_PER_STEP`](crate::anti_entropy::NODES_PER_STEP) nodes of the
     /// partition's tree have other hashes on the receiver than on the leader.
     Compare { op: OpId, partition: Partition, nodes: Vec<(TreeNode, TreeHash)> },
-    /// The reply to `Compare`.
+    /// The reply to `Compare`: those of its tree nodes that have another hash on the sender.
     Differ { op: OpId, nodes: Vec<TreeNode> },
     /// The leader lists all keys that it holds in at most [`LEAVES_PER_STEP`](crate::anti_entropy::LEAVES_PER_STEP)
     /// leaves of the tree, each with the digest of its state, and asks which of them differ on the receiver.
@@ -156,7 +155,7 @@ pub enum MembershipMessage {
     /// The digest of the sender's cluster state. A receiver with another digest replies with its state.
     /// `ready` is true if the sender takes part in the cluster.
     Digest { digest: ClusterDigest, ready: bool },
-    /// The sender's cluster state.
+    /// A receiver in the same cluster merges `cluster` into its own state. `ready` means the same as in `Digest`.
     State { cluster: Arc<Cluster>, ready: bool },
     /// A message with the same fields as `Digest`, and three more. `whole` is true if the sender also holds all the
     /// data that it should. `mine` is the mark of its store, and `yours` is the highest mark that it remembers of the
@@ -184,7 +183,7 @@ pub enum ReapMessage {
     Drop { keys: Vec<(Key, Digest)> },
 }
 
-/// A ping or its reply. A node pings the peers that it suspects.
+/// A node pings the peers that it suspects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LivenessMessage {
     Ping,

@@ -59,7 +59,7 @@ struct Machines {
     ring: RingVersion,
 }
 
-/// The status of a node, for operators, oracles and tests.
+/// A read-only view of a node, for operators, oracles and tests.
 #[derive(Clone, Copy, Debug)]
 pub struct Status<'a> {
     node: &'a Node,
@@ -144,12 +144,12 @@ impl<'a> Status<'a> {
         self.node.env.cluster_digest
     }
 
-    /// Returns the effective properties of `bucket`. They apply where a request does not set its own.
+    /// Returns the properties that apply in `bucket` where a request does not set its own.
     pub fn effective_props(&self, bucket: &Bucket) -> EffectiveProps {
         self.cluster().effective_props_of(bucket, &self.node.env.config.effective_props())
     }
 
-    /// Returns the effective properties of the bucket of `key`.
+    /// Returns the properties that apply to `key`: its bucket's, or else its type's, or else the node's settings.
     pub fn effective_props_of_key(&self, key: &Key) -> EffectiveProps {
         self.cluster().effective_props(key, &self.node.env.config.effective_props())
     }
@@ -159,7 +159,7 @@ impl<'a> Status<'a> {
         self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
     }
 
-    /// Returns whether this node accepts client requests.
+    /// Returns whether this node accepts client requests. For that, it must take part and be an active member.
     pub fn serves(&self) -> bool {
         self.node.machines.gossip.serves(&self.node.env)
     }
@@ -170,7 +170,7 @@ impl<'a> Status<'a> {
         self.node.machines.gossip.not_ready_reason(&self.node.env, now)
     }
 
-    /// Returns the identity of this boot. The driver sends it to peers.
+    /// Returns what the driver must send when it connects to a peer. Each start of the node changes it.
     pub fn boot_id(&self) -> BootId {
         BootId { store: self.node.env.boot.store, life: self.node.env.boot.life() }
     }
@@ -186,7 +186,7 @@ impl<'a> Status<'a> {
         self.node.machines.requests_running()
     }
 
-    /// Returns the number of listings that this node coordinates.
+    /// Counts the listings that this node coordinates. Its scans for other coordinators do not count.
     pub fn listings_running(&self) -> usize {
         self.node.machines.listings.running()
     }
@@ -211,7 +211,7 @@ impl<'a> Status<'a> {
         self.node.machines.failure_detector.down()
     }
 
-    /// Returns the number of failure detection messages that this node ignored.
+    /// Counts the failure detection messages since the start that were malformed or concerned unknown nodes.
     pub fn swim_ignored(&self) -> IgnoredSwimMessages {
         self.node.machines.failure_detector.ignored()
     }

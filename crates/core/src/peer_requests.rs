@@ -39,7 +39,7 @@ impl PeerRequests {
         self.0.remove(&op);
     }
 
-    /// Ends all requests of `requester`, because it no longer waits for the replies.
+    /// Call this when `requester` no longer waits for any reply.
     pub fn end_all(&mut self, requester: Requester) {
         self.0.retain(|_, other| *other != requester);
     }

@@ -102,7 +102,7 @@ pub(crate) struct UnsyncedUpdate {
 }
 
 impl PendingStorage {
-    /// Issues a ticket for a storage request. `update` describes the request if it is an update.
+    /// `update` describes the request if it is an update.
     pub fn issue(&mut self, waiter: Waiter, update: Option<WaitingUpdate>) -> Ticket {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);

@@ -45,14 +45,10 @@ struct Table {
     next: Option<(Phase, Arc<Layout>)>,
 }
 
-/// The reason why a ring cannot be created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
     /// The number of partitions is not a power of two between [`Ring::PARTITIONS_MIN`] and [`Ring::PARTITIONS_MAX`].
-    Partitions {
-        /// The requested number of partitions.
-        asked: u32,
-    },
+    Partitions { asked: u32 },
     /// The list of members is empty.
     NoMembers,
     /// The list contains this member twice.
@@ -60,9 +56,7 @@ pub enum RingError {
 }
 
 impl Ring {
-    /// The minimum number of partitions.
     pub const PARTITIONS_MIN: u32 = 8;
-    /// The maximum number of partitions.
     pub const PARTITIONS_MAX: u32 = 1 << 16;
 
     /// Creates a ring with `partitions` partitions, each with `n` of the `members` as its homes. The order of `members`

@@ -130,12 +130,10 @@ impl Peer {
     }
 }
 
-/// The amount of data that the nodes have exchanged.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Traffic {
     hashes: usize,
     roots: usize,
-    /// The number of keys that were found to differ.
     differing: usize,
     /// The number of records that were sent to the other node.
     records: usize,

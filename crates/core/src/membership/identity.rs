@@ -26,7 +26,7 @@ use super::register::Register;
 use crate::id::{ClusterId, NodeId, StoreId};
 use crate::ring::RingVersion;
 
-/// The name of the entry. It cannot be the name of a user or a grant, because those are JSON lists.
+/// This name cannot be that of a user or a grant, because those are JSON lists.
 const ENTRY_NAME: &[u8] = b"cluster-id";
 /// The [`Register::count`] of a proposed identity.
 const PROPOSED_COUNT: u64 = 1;

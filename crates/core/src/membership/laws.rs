@@ -115,7 +115,7 @@ impl World {
         }
     }
 
-    /// Stages all `changes` on the node `at`, and commits them.
+    /// Stages all `changes` on the node `at` first, so that they form one plan.
     fn commit(&mut self, at: u8, changes: &[(u8, Change)]) {
         let cluster = &mut self.0[usize::from(at)];
         for (node, change) in changes {

@@ -14,9 +14,9 @@ use crate::ring::{Claimant, Partition, RingVersion};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Member {
     pub status: MemberStatus,
-    /// The member's name and address. The member itself writes them.
+    /// The member itself writes this register.
     pub contact: Register<Contact>,
-    /// The member's share of the partitions. Operators write it.
+    /// Operators write this register.
     pub share: Register<Share>,
     /// The member's progress in the current ownership change. The member itself writes it.
     pub progress: Progress,
@@ -26,7 +26,7 @@ pub struct Member {
     pub lost: Register<bool>,
 }
 
-/// The status of a member. It only moves forward: a node that has left or was removed never returns under the same ID.
+/// A status only moves forward: a node that has left or was removed never returns under the same ID.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberStatus {
     /// The node has announced itself, and waits for an operator to let it join.
@@ -43,7 +43,7 @@ pub enum MemberStatus {
 }
 
 impl MemberStatus {
-    /// Checks whether the node is an active member, which other nodes send requests to.
+    /// Checks whether other nodes send requests to this node.
     pub fn is_active(self) -> bool {
         matches!(self, Self::Member | Self::Leaving)
     }
@@ -95,7 +95,7 @@ impl Contact {
     /// would get lost there, and nodes of two releases would never have the same state.
     const RING_FIELD: &str = "ring=homes";
 
-    /// Returns this contact as the member publishes it.
+    /// Returns this contact with `RING_FIELD` in its address.
     pub(super) fn published(&self) -> Self {
         let separator = if self.address.is_empty() { "" } else { "," };
         let address = alloc::format!("{}{separator}{}", self.address, Self::RING_FIELD);
@@ -170,7 +170,7 @@ impl Progress {
 /// is a store that starts with the same number if another boot with this number was seen already.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LastBoot {
-    /// The number of the boot. Each store counts its boots from 1.
+    /// Each store counts its boots from 1.
     pub number: u64,
     /// The random IDs of all boots with this number. There is one, unless the store was copied.
     pub lives: BTreeSet<u64>,

@@ -17,13 +17,12 @@ use crate::id::NodeId;
 /// because an old copy of the entry would undo it. Each side of a network partition applies the limit separately.
 /// Afterwards the cluster keeps the entries of both sides, even if there are more than this.
 pub const METADATA_ENTRIES_MAX: usize = 4_096;
-/// The maximum length of an entry's name, in bytes.
 pub const METADATA_NAME_BYTES_MAX: usize = 1_024;
 /// The maximum size of all names and values together, in bytes. Every node keeps them in memory and sends them in
 /// gossip.
 pub const METADATA_BYTES_MAX: usize = 256 << 10;
 
-/// The value of an entry. It may be a secret, so `Debug` prints only its length.
+/// A value may be a secret, so `Debug` prints only its length.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MetadataValue(pub Vec<u8>);
 
@@ -36,7 +35,7 @@ impl fmt::Debug for MetadataValue {
 /// All entries by name. The value of a removed entry is `None`.
 pub type Metadata = BTreeMap<Vec<u8>, Register<Option<MetadataValue>>>;
 
-/// The reason why entries were not changed. All entries are as before.
+/// After such an error, all entries are as before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MetadataError {
     TooMany { limit: usize },

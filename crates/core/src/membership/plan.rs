@@ -22,7 +22,7 @@ use crate::ring::{Moves, Ring};
 pub enum Change {
     /// A node that has announced itself becomes a member.
     Join(Share),
-    /// The share of a member changes.
+    /// A member gets another weight or zone.
     Reshare(Share),
     /// A member moves its partitions to other members, and leaves.
     Leave,
@@ -58,8 +58,7 @@ pub struct Plan {
     pub ring: Ring,
 }
 
-/// The reason why an operator's change was not staged, planned, committed or set. Nothing was changed, except in the
-/// case of [`NotKept`](Self::NotKept).
+/// After such an error, nothing was changed, except in the case of [`NotKept`](Self::NotKept).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum PlanError {
     /// No node with this ID has announced itself.
@@ -93,7 +92,7 @@ pub enum PlanError {
 }
 
 impl Cluster {
-    /// Stages a change. It replaces an earlier staged change of the same node.
+    /// Replaces any change of `node` that was staged earlier.
     pub fn stage(&mut self, by: NodeId, node: NodeId, change: Change) -> Result<(), PlanError> {
         self.check(node, &change)?;
         let mut changes = self.staged.value.clone();

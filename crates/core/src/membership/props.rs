@@ -120,7 +120,7 @@ impl Hash for Props {
     }
 }
 
-/// The reason why properties were not set. Nothing was changed.
+/// After such an error, nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PropsError {
     /// `n_val` is zero, or above the cluster's N.
@@ -129,7 +129,7 @@ pub enum PropsError {
     Quorum { name: &'static str, asked: u8, least: u8, n: u8 },
     /// The names of type and bucket are too long.
     Name { bytes: usize, limit: usize },
-    /// Too many buckets have properties.
+    /// [`PROPS_BUCKETS_MAX`] other buckets have properties already.
     TooMany { limit: usize },
     /// The data type differs from the one with which the bucket type was created.
     Datatype(Datatype),
@@ -338,13 +338,12 @@ impl Cluster {
         self.props.get(bucket).map(|register| register.value.clone()).unwrap_or_default()
     }
 
-    /// Returns the effective properties of the bucket of `key`. `defaults` are the settings of the node.
+    /// Applies the properties of the type and the bucket of `key` to `defaults`, the settings of the node.
     pub fn effective_props(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
         let of_type = self.effective_props_of_type(key.bucket_type(), defaults);
         if self.props.is_empty() { of_type } else { of_type.with_bucket_props(self.bucket_props(key)) }
     }
 
-    /// Returns the properties that were set for the bucket of `key`.
     fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
         // A lookup needs a copy of the names. With few buckets, it is faster to look at each of them.
         if self.props.len() > BUCKETS_SCANNED_MAX {
@@ -353,7 +352,6 @@ impl Cluster {
         self.props.iter().find(|(bucket, _)| bucket.contains(key)).map(|(_, register)| register)
     }
 
-    /// Returns the effective properties of `bucket`, for requests that specify nothing else.
     pub fn effective_props_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props_of_type(&bucket.bucket_type, defaults).with_bucket_props(self.props.get(bucket))
     }
@@ -387,7 +385,7 @@ impl Cluster {
         of_type > 1 || of_bucket.is_some_and(|register| register.count > 1)
     }
 
-    /// Sets properties of `bucket`. Properties that are not set in `props` keep their value.
+    /// Changes only the properties that are set in `props`. The others keep their value.
     pub fn set_props(&mut self, by: NodeId, bucket: Bucket, props: Props) -> Result<(), PropsError> {
         let bytes = bucket.bucket_type.len() + bucket.name.len();
         if bytes > PROPS_NAME_BYTES_MAX {

@@ -30,7 +30,7 @@ impl<T: Clone + Ord> Register<T> {
         }
     }
 
-    /// Merges the register of another node. This operation is commutative, associative and idempotent.
+    /// Merging is commutative, associative and idempotent.
     pub fn merge(&mut self, other: &Self) {
         if *other > *self {
             self.clone_from(other);
@@ -38,7 +38,7 @@ impl<T: Clone + Ord> Register<T> {
     }
 }
 
-/// Merges two maps. Entries that are in both maps are combined with `merge`.
+/// Calls `merge` for the entries that are in both maps, and copies the missing ones.
 pub(super) fn merge_entries<K: Clone + Ord, V: Clone>(
     ours: &mut BTreeMap<K, V>,
     theirs: &BTreeMap<K, V>,

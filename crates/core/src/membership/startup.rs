@@ -55,7 +55,6 @@ pub(super) struct StartupCheck {
     pub remaining_data: RemainingData,
 }
 
-/// Tells how to treat the remaining data of a damaged store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RemainingData {
     /// There is no such data, or the node does not know yet that its store was damaged.
@@ -73,7 +72,6 @@ struct PeerAnswer {
     data: PeerData,
 }
 
-/// Tells how much of its data a peer holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerData {
     /// The peer takes part and holds all the data that it should.

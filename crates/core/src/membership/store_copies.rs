@@ -46,7 +46,6 @@ pub(crate) struct StoreMarks(BTreeMap<NodeId, NodeMarks>);
 
 #[derive(Clone, Debug)]
 struct NodeMarks {
-    /// The mark that the node has reported last.
     last: StoreMark,
     /// The highest marks of the node. The marks of one store are from different boots, and each is higher than the one
     /// before.
@@ -54,8 +53,8 @@ struct NodeMarks {
 }
 
 impl StoreMarks {
-    /// The number of marks that are kept of each node. They need not reach further back, because all members know the
-    /// number of a boot that has written something.
+    /// The marks of a node need not reach further back, because all members know the number of a boot that has written
+    /// something.
     const KEPT_MAX: usize = 4;
 
     /// Records the mark of `node`. A lower mark than before comes from an old copy of the disk. An equal one comes from a
@@ -82,7 +81,7 @@ impl StoreMarks {
     }
 }
 
-/// Identifies one boot of a node. The node sends this when it connects to a peer.
+/// A node sends this when it connects to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId {
     pub store: StoreId,

@@ -57,7 +57,6 @@ const SUSPICION_INTERVALS: u32 = 4;
 /// The number of times that each node passes on a piece of news, per decimal digit of the number of nodes.
 const RETRANSMISSIONS: u32 = 4;
 
-/// Returns how long a suspicion lasts in a cluster of `nodes`.
 fn suspicion(interval: Duration, nodes: usize) -> Duration {
     interval.saturating_mul(SUSPICION_INTERVALS * digits(nodes))
 }

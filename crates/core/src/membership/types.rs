@@ -67,7 +67,7 @@ impl BucketType {
     }
 }
 
-/// The reason why a bucket type was not created, activated or changed. Nothing was changed.
+/// After such an error, nothing was changed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum TypeError {
     /// The type `default` always exists, and cannot be changed.
@@ -80,7 +80,7 @@ pub enum TypeError {
     NotActive,
     /// The name is empty or too long.
     Name { bytes: usize, limit: usize },
-    /// The cluster has the maximum number of types already.
+    /// The cluster has [`TYPES_MAX`] types already.
     TooMany { limit: usize },
     /// The properties are invalid, or the cluster has no room to store them.
     Props(PropsError),
@@ -91,7 +91,7 @@ impl Cluster {
         name == Key::DEFAULT_TYPE || self.types.get(name).is_some_and(|bucket_type| bucket_type.is_active)
     }
 
-    /// Returns the properties that were set for a type. `default` has none.
+    /// Returns `None` for the type `default`, and for a type that was never created.
     pub fn props_of_type(&self, name: &[u8]) -> Option<&Props> {
         self.types.get(name).map(|bucket_type| &bucket_type.props.value)
     }
@@ -105,7 +105,7 @@ impl Cluster {
         }
     }
 
-    /// Creates a type. If the type exists but is not active yet, this replaces its properties.
+    /// Replaces the properties of the type if it exists already but is not active yet.
     pub fn create_type(&mut self, by: NodeId, name: Vec<u8>, props: Props) -> Result<(), TypeError> {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);
@@ -129,7 +129,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Activates a type, so that clients can use it. This cannot be undone.
+    /// Lets clients use the type. This cannot be undone.
     pub fn activate_type(&mut self, name: &[u8]) -> Result<(), TypeError> {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);
@@ -138,7 +138,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Sets properties of an active type. Properties that are not set in `props` keep their value.
+    /// Changes only the properties that are set in `props`. The type must be active.
     pub fn set_type_props(&mut self, by: NodeId, name: &[u8], props: Props) -> Result<(), TypeError> {
         if name == Key::DEFAULT_TYPE {
             return Err(TypeError::Default);

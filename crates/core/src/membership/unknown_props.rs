@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
 pub const OTHERS_MAX: usize = 64;
-/// The maximum length of the name of an uninterpreted property, in bytes.
 pub const OTHER_NAME_BYTES_MAX: usize = 128;
 /// The maximum size of all names and values for one bucket or bucket type, in bytes. Every node keeps them in memory
 /// and sends them in gossip.

@@ -451,7 +451,7 @@ impl Machines {
         }
     }
 
-    /// Returns the write of a forwarded put. It keeps the time that it has on the forwarding node.
+    /// The write keeps the time that it has on the forwarding node.
     fn forwarded_write(cx: &Cx, request: RequestId, context: Context, value: WriteContent) -> Write {
         if cx.has(Flaw::LateForwardIsNew) {
             let context = Context(context.0.with_latest(WallTime::default()));
@@ -542,7 +542,7 @@ impl Machines {
     }
 }
 
-/// Executes an operator's request on the cluster's state.
+/// Returns a plan only for the operations that stage, show or commit membership changes.
 fn administer(
     cluster: &mut Cluster,
     me: NodeId,

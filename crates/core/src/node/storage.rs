@@ -31,7 +31,6 @@ impl Machines {
         }
     }
 
-    /// Passes the result of a request to the operation that waits for it.
     fn on_completed(&mut self, cx: &mut Cx, waiter: Option<Waiter>, request: StorageCompletion) {
         use StorageCompletion::{Found, Hints, LeafKeys, Names, Occupied, Page, Read, Saved, TreeHashes};
         match (request, waiter) {

@@ -43,7 +43,6 @@ impl Arbitrary for Step {
     }
 }
 
-/// A client's knowledge after its last read.
 #[derive(Clone, Default)]
 struct LastRead {
     context: Context,
@@ -62,7 +61,7 @@ struct World {
 }
 
 impl World {
-    /// Runs all steps. It returns whether the law held after each of them.
+    /// Returns whether the law held after each step.
     fn run(policy: Policy, steps: &[Step]) -> bool {
         let (records, clients) = Default::default();
         let mut world =

@@ -35,7 +35,6 @@ use crate::version::Siblings;
 
 #[derive(Debug, Default)]
 pub(crate) struct Handoff {
-    /// The progress of finding out which partitions have records on this disk.
     partition_list: PartitionList,
     /// Partitions that may have records which belong to other nodes.
     unchecked: BTreeSet<Partition>,
@@ -284,7 +283,7 @@ impl Handoff {
         self.schedule_check(cx, partition);
     }
 
-    /// Ends a deletion. `is_gone` is false if the record may still be here.
+    /// `is_gone` is false if the record may still be here.
     pub fn finish_deletion(&mut self, cx: &mut Cx, is_gone: bool) {
         if let Some(pass) = &mut self.pass {
             // The deletion may belong to an abandoned pass. The current pass has then never counted it.
@@ -314,7 +313,7 @@ impl Handoff {
         self.start_next_pass(cx);
     }
 
-    /// Starts the next pass at once. Most passes need only one scan, so a pause between them is not worthwhile.
+    /// Does not pause, because most passes need only one scan.
     fn start_next_pass(&mut self, cx: &mut Cx) {
         if self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty() {
             cx.rearm(&mut self.timer, cx.time(), Timer::Handoff);

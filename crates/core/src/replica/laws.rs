@@ -32,7 +32,7 @@ enum Step {
         from: u8,
         to: u8,
     },
-    /// Store `at` syncs its data.
+    /// Store `at` makes its data safe from a `Crash`.
     Sync {
         at: u8,
     },

@@ -99,7 +99,6 @@ struct Round {
     fence: u64,
     /// The highest fence of the members that have replied.
     highest_fence: u64,
-    /// The time at which the round is abandoned.
     deadline: Instant,
 }
 
@@ -187,7 +186,6 @@ impl Reaper {
         self.proceed(cx);
     }
 
-    /// Returns the members that must agree.
     fn voters(cx: &Cx) -> BTreeSet<NodeId> {
         let is_skipped = |member| cx.has(Flaw::ReapWithHomeDown) && cx.env.is_unavailable(member);
         cx.env.cluster.active().filter(|member| !is_skipped(*member)).collect()
@@ -295,7 +293,7 @@ impl Reaper {
         }
     }
 
-    /// Removes candidates. They start from the beginning when a scan finds them again.
+    /// The tombstones start from the beginning when a scan finds them again.
     fn remove_candidates(&mut self, keys: Vec<(Key, Digest)>) {
         for (key, _) in keys {
             self.candidates.remove(&key);

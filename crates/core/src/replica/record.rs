@@ -34,7 +34,7 @@ pub struct Record {
 /// A client's write, which the coordinator sends to its store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// The client's request. If the record already contains a version from this request, no second one is created.
+    /// If the record already contains a version from this request, no second one is created.
     pub request: RequestId,
     pub context: Context,
     pub value: WriteContent,
@@ -84,7 +84,7 @@ impl Hash for WriteContent {
 }
 
 impl Record {
-    /// Adds a hint for each of these homes. It returns those that had none before.
+    /// Returns those of `homes` that had no hint before.
     fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
         let mut add = |home: &NodeId| {
             let at = self.hints.binary_search(home);

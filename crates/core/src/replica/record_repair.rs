@@ -57,8 +57,7 @@ struct Rebuild {
 }
 
 impl Rebuild {
-    /// Creates the rebuild of `key`. It returns `None` if this node is a home of the key and there is no other home to
-    /// ask.
+    /// Returns `None` if this node is a home of the key and there is no other home to ask.
     fn new(cx: &Cx, key: &Key) -> Option<Self> {
         let homes = cx.placement(key, cx.env.config.n).homes();
         let is_home = homes.contains(&cx.me());

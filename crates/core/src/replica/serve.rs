@@ -10,7 +10,7 @@ use crate::replica::Update;
 use crate::storage::{StorageError, StorageOp};
 use crate::version::{Digest, Siblings};
 
-/// Serves reads and writes of peers. Each pending storage request carries what the reply needs.
+/// The server has no state: each pending storage request carries what the reply needs.
 #[derive(Debug)]
 pub(crate) struct ReplicaServer;
 

@@ -106,7 +106,6 @@ impl TestNode {
         self.take_sent().into_iter().map(|(to, message)| (to, op(message))).collect()
     }
 
-    /// Takes the updates that were sent to the disk.
     pub fn take_updates(&mut self) -> Vec<(Key, Update)> {
         let update = |op| match op {
             StorageOp::Apply { key, update } => (key, update),
@@ -115,7 +114,7 @@ impl TestNode {
         self.take_storage_ops().into_iter().map(update).collect()
     }
 
-    /// Uses up the background budget. It returns the time until background work may continue.
+    /// Returns the time until background work may continue.
     pub fn use_up_background_budget(&mut self) -> Duration {
         let rate = self.run(|cx| cx.env.config.background_rate_max);
         self.run(|cx| cx.background(rate));
@@ -123,7 +122,6 @@ impl TestNode {
         last_start.since(self.now) + Duration::from_secs(1) / rate
     }
 
-    /// Makes n1 suspect a peer.
     pub fn suspect(&mut self, node: NodeId) {
         self.env.liveness.declared_down(node);
     }

@@ -23,7 +23,7 @@ pub(super) struct Layout {
 }
 
 impl Layout {
-    /// Creates the layout of a ring. The length of `homes` must be a multiple of `partitions`.
+    /// The length of `homes` must be a multiple of `partitions`.
     pub fn new(homes: Vec<NodeId>, partitions: usize) -> Self {
         debug_assert!(!homes.is_empty() && homes.len().is_multiple_of(partitions), "homes of another ring");
         let homes_each = homes.len() / partitions;

@@ -10,9 +10,7 @@ use crate::id::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Move {
     pub partition: Partition,
-    /// The owner before the change.
     pub from: NodeId,
-    /// The owner after the change.
     pub to: NodeId,
 }
 
@@ -20,9 +18,9 @@ pub struct Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Shares {
     pub node: NodeId,
-    /// The number of partitions before the change: 0 for a new node.
+    /// This is 0 for a new node.
     pub before: u32,
-    /// The number of partitions after the change: 0 for a node that leaves.
+    /// This is 0 for a node that leaves.
     pub after: u32,
 }
 

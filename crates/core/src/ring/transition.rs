@@ -26,7 +26,6 @@ use crate::id::NodeId;
 pub struct RingEpoch(pub u64);
 
 impl RingEpoch {
-    /// The epoch of the first ring of a cluster.
     pub const FIRST: Self = Self(1);
 
     fn next(self) -> Self {
@@ -40,7 +39,6 @@ impl RingEpoch {
 /// then choose the state with the higher fingerprint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RingVersion {
-    /// The number of the state.
     pub epoch: RingEpoch,
     /// The xxh3-64 hash of the state.
     pub fingerprint: u64,
@@ -145,7 +143,7 @@ impl Ring {
         self.0.version.epoch
     }
 
-    /// Returns the phase of the current ring change, or `None` if there is none.
+    /// Returns `None` if no ring change is in progress.
     pub fn phase(&self) -> Option<Phase> {
         self.0.next.as_ref().map(|(phase, _)| *phase)
     }
@@ -214,12 +212,10 @@ impl Ring {
         }
     }
 
-    /// Returns the nodes that must receive a put with this token.
     pub fn placement(&self, token: Token, n: u8) -> Placement {
         self.partition_placement(self.partition(token), n)
     }
 
-    /// Returns the nodes that must receive a put to `partition`.
     pub fn partition_placement(&self, partition: Partition, n: u8) -> Placement {
         let now = self.0.now.preference_list(partition, n);
         let Some((phase, next)) = &self.0.next else { return Placement { list: now, joint: None } };

@@ -204,9 +204,8 @@ impl Siblings {
         Self(self.versions().iter().map(cut).collect())
     }
 
-    /// Merges two states. The result does not depend on clocks, nor on the order in which states arrive: the
-    /// operation is commutative, associative and idempotent. Last-write-wins has these properties too, but uses
-    /// clocks and loses writes.
+    /// The result does not depend on clocks, nor on the order in which states arrive: merging is commutative,
+    /// associative and idempotent. Last-write-wins has these properties too, but uses clocks and loses writes.
     #[must_use]
     pub fn merge(&self, other: &Self, policy: Policy) -> Self {
         if Arc::ptr_eq(&self.0, &other.0) || other.is_empty() {

@@ -27,15 +27,14 @@ use cartwheel_core::{
 
 const PARTITIONS: u32 = 64;
 
-/// Describes events, responses and messages for the log.
 mod describe {
     use super::{ClientReply, Event, Message, values};
     use cartwheel_core::coverage::CoverageMessage;
     use cartwheel_core::membership::{Cluster, MemberStatus};
     use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaMessage};
 
-    /// Describes an event. It returns `None` for received and recovered partitions, because there are dozens of them.
-    /// The script command `cluster` shows the result.
+    /// Returns `None` for received and recovered partitions, because there are dozens of them. The script command
+    /// `cluster` shows the result.
     pub fn event(node: u64, event: &Event) -> Option<String> {
         let what = match event {
             Event::RingChanged { version, phase } => match phase {
@@ -135,7 +134,6 @@ pub struct TestCluster {
     pub cut: BTreeSet<u64>,
     /// Nodes whose disks apply updates without syncing them, with the tickets of these updates.
     pub unsynced: BTreeMap<u64, Vec<Ticket>>,
-    /// Nodes whose disks fail.
     pub broken: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
     pub hung: BTreeSet<u64>,
@@ -190,7 +188,6 @@ fn ring(nodes: u64) -> Ring {
     Ring::from_homes(RingEpoch::FIRST, PARTITIONS, homes.collect(), None).unwrap()
 }
 
-/// Returns the ring that earlier releases create for the same nodes.
 fn ring_of_earlier_release(nodes: u64) -> Ring {
     let owners = (0..u64::from(PARTITIONS)).map(|at| NodeId(at % nodes + 1)).collect();
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
@@ -427,7 +424,7 @@ impl TestCluster {
         call
     }
 
-    /// Writes `value` to `key`, with an empty context.
+    /// Writes with an empty context.
     pub fn put_key(&mut self, node: u64, key: Key, value: Value) -> CallId {
         let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
         self.ask_key(node, key, op)

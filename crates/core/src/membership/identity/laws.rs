@@ -18,7 +18,7 @@ const N: u8 = 2;
 enum Step {
     /// `to` receives the state of `from`.
     Gossip { from: u8, to: u8 },
-    /// A node saves its state to its disk.
+    /// A node saves its state, so that the state survives a `Restart`.
     Save(u8),
     /// A node reports that it has saved the ring and fetched its partitions, if it has saved the ring.
     Report(u8),
@@ -108,7 +108,6 @@ fn settled_ids(nodes: &[Node]) -> Vec<ClusterId> {
     nodes.iter().flat_map(|node| [node.known.id(), node.on_disk.id()]).flatten().collect()
 }
 
-/// Lets all nodes save, report and gossip until nothing changes any more.
 fn gossip_until_stable(nodes: &mut [Node], proposing: u8) {
     for _ in 0..20 {
         for at in 0..NODES as u8 {

@@ -19,13 +19,13 @@ use foca::{Codec, Header, Member, Message, State};
 use super::identity::Identity;
 use crate::id::NodeId;
 
-/// The maximum length of a packet. Each packet therefore fits into one frame of an ordinary network.
+/// With this limit, each packet fits into one frame of an ordinary network.
 pub(crate) const PACKET_BYTES_MAX: usize = 1_400;
 
 const VERSION: u8 = 1;
 const IDENTITY_BYTES: usize = 20;
 const MEMBER_BYTES: usize = IDENTITY_BYTES + 3;
-/// The length of the header, up to and including the target.
+/// The header ends with the target.
 const HEADER_BYTES: usize = 2 + IDENTITY_BYTES + 2 + IDENTITY_BYTES;
 
 mod kind {

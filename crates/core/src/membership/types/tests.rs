@@ -19,7 +19,7 @@ enum Step {
     Activate,
     Update(Props),
     SetBucketProps(Props),
-    /// A step that sets or removes an entry of the metadata.
+    /// `None`: the step removes the entry.
     SetMetadata(Option<u8>),
 }
 
@@ -51,7 +51,7 @@ fn bucket(of_type: &[u8]) -> Bucket {
     Bucket { bucket_type: of_type.to_vec(), name: b"b".to_vec() }
 }
 
-/// Executes an operation. If it is refused, it must change nothing.
+/// A step that is refused must change nothing.
 fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
     let before = cluster.clone();
     let is_accepted = match step {

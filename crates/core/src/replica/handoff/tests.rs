@@ -11,7 +11,6 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const HOMES: [NodeId; 3] = [NodeId(2), NodeId(3), NodeId(4)];
 
-/// A record on the disk of n1.
 type StoredRecord = (Key, Siblings);
 /// The receiver and the operation of a request that n1 has sent.
 type Request = (NodeId, OpId);
@@ -24,7 +23,7 @@ fn foreign_records(node: &TestNode, count: usize) -> (Partition, Vec<StoredRecor
     (partition, keys.zip(1..).map(|(key, number)| (key, state(number, data(10)))).collect())
 }
 
-/// Begins the pass for a partition. It returns the key after which the scan starts, and the maximum number of records.
+/// Returns the key after which the scan starts, and the maximum number of records.
 fn begin_pass(node: &mut TestNode, handoff: &mut Handoff, partition: Partition) -> (Option<Key>, u32) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));

@@ -26,7 +26,7 @@ fn store_hints(node: &mut TestNode, hints: &mut HintDelivery, hinted: &[(Key, Si
     node.take_events();
 }
 
-/// Begins the pass for n2. It returns the key after which the scan starts, and the maximum number of keys.
+/// Returns the key after which the scan for n2 starts, and the maximum number of keys.
 fn begin_pass(node: &mut TestNode, hints: &mut HintDelivery) -> (Option<Key>, u32) {
     assert_eq!(node.take_timer(), HOME_TIMER);
     node.run(|cx| hints.on_timer(cx, HOME));

@@ -15,8 +15,7 @@ use crate::version::{Actor, Digest, Dot, Policy, SIBLINGS_MAX, Siblings};
 pub enum Update {
     /// The store must issue a dot for a client's write, and add the write to the record.
     Coordinate {
-        /// The write. It is behind a pointer to keep `Update` small, because every storage request is moved several
-        /// times.
+        /// The pointer keeps `Update` small, because every storage request is moved several times.
         write: Arc<Write>,
         /// The dot that this coordinator issued earlier for the same request. If the record knows this dot, even if
         /// only from the past of a later version, no second dot is issued.
@@ -58,7 +57,6 @@ pub enum Update {
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
 }
 
-/// Decides what happens to a record when its last hint is deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LastHintAction {
     /// The store must keep the record, because this node is a home of the key, or because other homes may lack it.

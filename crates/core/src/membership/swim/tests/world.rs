@@ -13,7 +13,7 @@ use crate::id::NodeId;
 use crate::time::Instant;
 
 pub const INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum latency of a message. A message and its answer both arrive within the probe timeout.
+/// With this limit, a message and its answer both arrive within the probe timeout.
 const LATENCY_MAX: Duration = Duration::from_millis(50);
 
 enum NetworkEvent {
@@ -38,7 +38,7 @@ pub struct World {
     pub loss_percent: u64,
     /// The changes that were found: the time, the node that found the change, and the change.
     pub log: Vec<(Instant, NodeId, StatusChange)>,
-    /// The number of messages sent, whether they were delivered or not.
+    /// The number of messages, including those that were lost.
     pub sent: u64,
     /// The length of the longest message, in bytes.
     pub longest: usize,
@@ -126,7 +126,7 @@ impl World {
         self.cuts.clear();
     }
 
-    /// Runs for this many intervals. Events at the last instant are still handled.
+    /// Also handles the events at the last instant.
     pub fn run_intervals(&mut self, intervals: u64) {
         for _ in 0..intervals {
             self.run_to(self.now + INTERVAL);
