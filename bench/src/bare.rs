@@ -27,7 +27,7 @@ struct Network {
 }
 
 impl Network {
-    /// Sends a message, which takes 1 to 10 ms.
+    /// The message takes 1 to 10 ms.
     fn send(&mut self, from: usize, to: usize, message: Message) {
         let latency_ns = 1_000_000 + ((u128::from(self.random.next_u64()) * 9_000_000) >> 64) as u64;
         self.seq += 1;

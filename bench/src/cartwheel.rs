@@ -66,7 +66,7 @@ impl World {
         Self { scenario, seed, messages: report.messages_sent, digest: report.trace_digest }
     }
 
-    /// Runs the world. Each run is the same.
+    /// Every run of the same world has the same result.
     pub fn run(&self) -> Run {
         let Report { trace_digest, events, simulated_ns, .. } = cartwheel_sim::run(&self.scenario, self.seed);
         assert_eq!(trace_digest, self.digest);

@@ -33,7 +33,7 @@ impl Socket for Endpoint {
     }
 }
 
-/// Runs a world. A thread can run only one world, so the caller must use a new thread each time.
+/// A thread can run only one world, so the caller must use a new thread each time.
 pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
     let simulated_ns = Runtime::with_seed_and_config(seed, Config::default()).block_on(async move {
         let began = Instant::now();

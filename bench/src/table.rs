@@ -1,5 +1,3 @@
-//! Prints the results as tables.
-
 use std::fmt;
 
 use crate::results::{FreshWorldSpeed, Results, Speed};

@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 pub const MESSAGES_PER_OPERATION: u64 = 6;
 
-/// The number of nodes and clients. Each client has one operation in progress.
+/// Each client has one operation in progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClusterSize {
     pub nodes: usize,
@@ -16,7 +16,7 @@ pub struct ClusterSize {
 }
 
 impl ClusterSize {
-    /// Returns the place of the clients, which share one address behind those of the nodes.
+    /// The clients share one address, which follows those of the nodes.
     pub const fn clients_place(self) -> usize {
         self.nodes
     }
@@ -104,7 +104,7 @@ impl Clients {
         (0..self.size.clients as u32).filter_map(|client| self.ask(client)).collect()
     }
 
-    /// Handles the response to a client, and begins the client's next operation.
+    /// Begins the client's next operation.
     pub fn on_response(&mut self, message: Message) -> Option<(usize, Message)> {
         assert_eq!(message.kind, MessageKind::Response);
         self.in_progress -= 1;

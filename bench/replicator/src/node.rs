@@ -57,7 +57,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates one of the `members`. Without a log, a put counts as stored once it is in memory.
+    /// Without a log, a put counts as stored once it is in memory.
     pub fn new(me: usize, members: usize, log: Option<Log>) -> Self {
         let peers = (0..members).map(|_| SendQueue::default()).collect();
         Self { me, peers, log, ..Self::default() }

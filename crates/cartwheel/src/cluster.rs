@@ -16,7 +16,7 @@ use serde::Serialize;
 use self::client::Client;
 use crate::output::{CommandResult, print_line, print_success, quoted, to_json};
 
-/// The maximum time for a backup. The node reads its whole disk.
+/// A backup can take long, because the node reads its whole disk.
 const BACKUP_TIMEOUT: Duration = Duration::from_hours(6);
 
 #[derive(clap::Args)]

@@ -55,7 +55,7 @@ enum Command {
 
 const READY_MAX: Duration = Duration::from_secs(60);
 const STOP_MAX: Duration = Duration::from_secs(15);
-/// The delay before a dead node is restarted. It avoids a busy loop if the node dies at once.
+/// The pause avoids a busy loop if a node dies at once after each restart.
 const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 pub fn run(args: Args) -> CommandResult {
@@ -145,7 +145,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Starts a node, and returns the id of its process.
+    /// Returns the id of the node's process.
     fn spawn(&mut self, index: usize) -> Result<u32, String> {
         let node = &self.nodes[index];
         let child =
@@ -153,7 +153,7 @@ impl Cluster<'_> {
         Ok(self.children.entry(index).or_insert(child).pid)
     }
 
-    /// Waits until a node ends. It returns `None` if no node runs.
+    /// Returns `None` if no node runs.
     async fn next_exit(&mut self) -> Option<Exit> {
         let exit = self.exits.join_next().await?.ok()?;
         self.children.remove(&exit.index);

@@ -297,7 +297,7 @@ fn replay_command(args: &Args, campaign: &Campaign, seed: u64) -> String {
     format!("cartwheel sim {run} --seed {seed}{flaw}")
 }
 
-/// Returns the number of threads to use. The default is the number of cores.
+/// The default is the number of cores.
 pub fn threads(requested: Option<u16>) -> usize {
     let cores = || std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     requested.map_or_else(cores, usize::from)

@@ -126,8 +126,8 @@ fn search(args: &Args, result: &PlantedBugResult) -> Option<SearchResult> {
 const HEADER: [&str; 7] =
     ["flaw", "oracle", "green without", "red with", "fuzz seeds", "fuzz sim s", "wall s"];
 
-/// Returns the widths of the columns. Rows are printed one by one, when the swarm has found the bug or has given up, so only the widths of
-/// names are calculated.
+/// Rows are printed one by one, when the swarm has found the bug or has given up, so only the widths of names are
+/// calculated.
 fn widths(results: &[TimedResult]) -> [usize; 7] {
     let width = |column: usize, cell: fn(&PlantedBugResult) -> usize| {
         results.iter().map(|(result, _)| cell(result)).fold(HEADER[column].len(), usize::max)
@@ -138,7 +138,7 @@ fn widths(results: &[TimedResult]) -> [usize; 7] {
     [flaw, oracle, 13, red_with, 10, 10, 6]
 }
 
-/// Prints a row. The last three columns contain numbers, which are aligned to the right.
+/// The last three columns contain numbers, which are aligned to the right.
 fn print_row(widths: [usize; 7], cells: &[String; 7]) {
     let cells = cells.iter().zip(widths).enumerate().map(|(column, (cell, width))| {
         if column < 4 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }

@@ -8,7 +8,7 @@ use cartwheel_sim::Scenario;
 
 use crate::table::Table;
 
-/// A scenario that is part of this binary. `build.rs` lists them.
+/// `build.rs` lists these scenarios.
 struct BuiltInScenario {
     /// The name of the folder that contains the file. It is empty for files directly in `sim-scenarios`.
     folder: &'static str,

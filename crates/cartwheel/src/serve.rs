@@ -170,7 +170,7 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// Starts logging to standard error. `RUST_LOG` overrides the default filter.
+/// The log goes to standard error. `RUST_LOG` overrides the default filter.
 fn start_log(format: LogFormat) {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
     // A line that cannot be written, for example because the disk is full, is lost. Reporting the error on standard error too would panic.

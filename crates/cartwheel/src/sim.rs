@@ -15,7 +15,6 @@ use crate::record::{TraceArgs, write_file};
 use crate::scenario;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The progress is shown only if the run takes longer than this.
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(clap::Subcommand)]
@@ -115,7 +114,7 @@ fn run_and_write(scenario: &Scenario, seed: u64, output: &OutputArgs) -> Result<
     Ok(report)
 }
 
-/// Runs the scenario. It shows a progress bar if this takes longer than [`PROGRESS_DELAY`].
+/// The progress bar appears only if the run takes longer than [`PROGRESS_DELAY`].
 fn run_with_progress(scenario: &Scenario, seed: u64) -> Report {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {

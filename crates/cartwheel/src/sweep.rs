@@ -103,7 +103,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs the shard, and returns one row for each run. The rows are ordered by run number, independent of the threads.
+/// Returns one row for each run. The rows are ordered by run number, independent of the threads.
 fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";

@@ -1,5 +1,3 @@
-//! Formats tables as text.
-
 use std::fmt;
 
 /// A table with a header row. Columns of numbers are aligned to the right.
@@ -12,7 +10,7 @@ impl Table {
         Self { rows: vec![header.into_iter().map(Into::into).collect()] }
     }
 
-    /// Adds a row. It must have as many cells as the header.
+    /// The row must have as many cells as the header.
     pub fn push(&mut self, cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len());
         self.rows.push(cells);

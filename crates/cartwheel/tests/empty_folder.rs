@@ -7,7 +7,6 @@ fn cartwheel(directory: &Path, args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_cartwheel")).args(args).current_dir(directory).output().unwrap()
 }
 
-/// Runs a command that must succeed, and returns its output.
 fn run_successfully(directory: &Path, args: &[&str]) -> String {
     let output = cartwheel(directory, args);
     assert!(output.status.success(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -3,7 +3,7 @@
 use crate::history::Copies;
 use crate::verdict::DivergedKey;
 
-/// Returns the keys whose replicas differ.
+/// Returns the keys for which two replicas hold different sets of versions, in the order of the keys.
 pub fn diverged(copies: &Copies) -> Vec<DivergedKey> {
     copies
         .iter()

@@ -29,11 +29,11 @@ pub enum Outcome {
 /// One write, as its client recorded it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {
-    /// The id, which is unique within the history.
+    /// No other write of the history may have this id.
     pub id: WriteId,
     /// The number of the client that sent the write. Reports show client 3 as `c3`.
     pub client: u32,
-    /// The key that was written. It must have the same spelling as in [`Copies`].
+    /// The spelling of the key must be the same as in [`Copies`].
     pub key: String,
     /// The writes that the client had seen and replaced by this one. This is the true context of the write: it does not
     /// depend on the version vectors of the servers.
@@ -65,7 +65,7 @@ impl History {
         assert!(before.is_none(), "{id} was recorded twice");
     }
 
-    /// Returns the write `id`, if it has finished.
+    /// Returns `None` if the write has not finished.
     pub fn write(&self, id: WriteId) -> Option<&Operation> {
         self.writes.get(&id)
     }
@@ -84,7 +84,7 @@ impl History {
 /// The versions of one key that one replica holds at the end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Copy {
-    /// The name of the replica.
+    /// The name of the replica, such as `n3`.
     pub node: String,
     /// The writes whose versions the replica holds.
     pub versions: BTreeSet<WriteId>,

@@ -8,14 +8,14 @@ use crate::durability::lost;
 use crate::history::{Copies, Copy, History, Operation, Outcome, WriteId};
 use crate::supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 
-/// The result of checking one run.
+/// The broken promises of one run. All lists are empty if the run kept every promise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {
     /// The number of acknowledged writes in the history, including the lost ones.
     pub acked_writes: u64,
-    /// The acknowledged writes that were lost (`NoLostAck`).
+    /// The violations of `NoLostAck`, in the order of the writes' ids.
     pub lost: Vec<LostWrite>,
-    /// The keys whose replicas differ (`Converge`).
+    /// The violations of `Converge`, in the order of the keys.
     pub diverged: Vec<DivergedKey>,
     /// One sentence for each superseded version that returned (`NoResurrect`).
     pub resurrected: Vec<String>,
@@ -50,7 +50,7 @@ impl fmt::Debug for Explanations<'_> {
     }
 }
 
-/// An acknowledged write that was lost.
+/// An acknowledged write that no replica holds, neither itself nor through a later write whose client had seen it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostWrite {
     /// The write, as its client recorded it.
@@ -61,10 +61,10 @@ pub struct LostWrite {
     pub why: String,
 }
 
-/// A key whose replicas differ at the end of a run.
+/// A key for which two replicas hold different sets of versions at the end of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DivergedKey {
-    /// The key, with the spelling that it has in [`Copies`].
+    /// The spelling is the same as in [`Copies`].
     pub key: String,
     /// The versions that each replica holds.
     pub copies: Vec<Copy>,

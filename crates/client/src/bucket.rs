@@ -1,5 +1,3 @@
-//! Defines buckets and their types.
-
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -10,7 +8,7 @@ use crate::error::Error;
 use crate::get::Get;
 use crate::put::Put;
 
-/// A bucket: a namespace for keys. Creating this handle sends no request. A bucket exists as soon as it contains a key.
+/// A namespace for keys. Creating this handle sends no request. A bucket exists as soon as it contains a key.
 #[derive(Clone, Debug)]
 pub struct Bucket {
     pub(crate) client: Client,
@@ -18,7 +16,7 @@ pub struct Bucket {
     pub(crate) name: Bytes,
 }
 
-/// A bucket type: its buckets share default properties. If the type has a data type, all their values are of that data type.
+/// A group of buckets that share default properties. If it has a data type, all their values have that data type.
 #[derive(Clone, Debug)]
 pub struct BucketType {
     pub(crate) client: Client,
@@ -26,7 +24,7 @@ pub struct BucketType {
 }
 
 impl BucketType {
-    /// Returns a handle for a bucket of this type.
+    /// Returns a handle without sending a request, so it does not check that this type exists.
     pub fn bucket(&self, name: impl Into<Bytes>) -> Bucket {
         Bucket::new(self.client.clone(), Some(self.name.clone()), name.into())
     }
@@ -69,7 +67,7 @@ impl Bucket {
         Put::new(self.clone(), None, &content.into())
     }
 
-    /// Writes `value` as JSON.
+    /// Creates a request that writes `value` with the media type `application/json`.
     ///
     /// # Errors
     ///

@@ -1,5 +1,3 @@
-//! Defines the settings of a client.
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -127,7 +127,7 @@ impl ClientInner {
         }
     }
 
-    /// Sends `call`, and returns its response, which is a single frame.
+    /// The response must be a single frame.
     pub async fn call_single(&self, call: &Call) -> Result<Frame, Error> {
         let (frame, lease) = self.call(call).await?;
         lease.release();

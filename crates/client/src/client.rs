@@ -16,7 +16,7 @@ use crate::error::{Error, Fate};
 use crate::node::Node;
 use crate::request_id::RequestId;
 
-/// A client of one cluster. Cloning it is cheap, because all clones share the connections.
+/// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the connections.
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,
@@ -51,7 +51,7 @@ impl Client {
         Builder::default().connect(nodes).await
     }
 
-    /// Returns a [`Builder`], to create a client with other settings.
+    /// Returns a [`Builder`] with the default settings, whose setters change limits, TLS and the user.
     pub fn builder() -> Builder {
         Builder::default()
     }

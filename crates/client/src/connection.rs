@@ -19,13 +19,12 @@ use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, Fate, parse_error};
 
-/// The maximum length of a response. A longer one violates the protocol.
+/// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
 trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Transport for T {}
 
-/// The TLS settings and credentials for nodes that authenticate their users.
 #[derive(Clone)]
 pub(crate) struct Credentials {
     pub tls: Arc<ClientConfig>,
@@ -33,7 +32,6 @@ pub(crate) struct Credentials {
     pub password: String,
 }
 
-/// The reason why the client could not open a connection.
 #[derive(Debug)]
 pub(crate) enum ConnectError {
     /// The node cannot be reached, or closed the connection.

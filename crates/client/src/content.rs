@@ -1,5 +1,3 @@
-//! Defines values with their metadata.
-
 use std::borrow::Cow;
 use std::fmt;
 use std::time::{Duration, SystemTime};
@@ -18,12 +16,12 @@ use crate::error::Error;
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Content(pub(crate) RpbContent);
 
-/// A link to another key.
+/// A reference from a value to another key. Nodes store and return links, but never follow them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The bucket of the other key.
+    /// The name of the target's bucket. A link cannot name a bucket type.
     pub bucket: Bytes,
-    /// The key that the link points to.
+    /// The target, which does not have to exist.
     pub key: Bytes,
     /// The meaning of the link, chosen by the writer.
     pub tag: Bytes,
@@ -61,7 +59,7 @@ impl Content {
         String::from_utf8_lossy(&self.0.value)
     }
 
-    /// Decodes the value from JSON.
+    /// Decodes the value whatever its media type is.
     ///
     /// # Errors
     ///

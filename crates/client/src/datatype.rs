@@ -25,9 +25,9 @@ use crate::call::{Call, RetryPolicy};
 use crate::error::{Error, Fate};
 use crate::options::setters;
 
-/// A counter. Concurrent updates are added up.
+/// A signed 64-bit number. Concurrent updates are added up.
 pub type Counter = DataType<CounterKind>;
-/// A set. If an element is added and removed concurrently, it stays in the set.
+/// A collection of distinct byte strings. If an element is added and removed concurrently, it stays in the set.
 pub type Set = DataType<SetKind>;
 /// A map of counters, sets, registers, flags and maps.
 pub type Map = DataType<MapKind>;
@@ -108,7 +108,7 @@ impl<K: Kind> DataType<K> {
         }
     }
 
-    /// Returns the key, or `None` if the node has not generated it yet.
+    /// Returns `None` if the node has not generated the key yet.
     pub fn key(&self) -> Option<&Bytes> {
         self.key.as_ref()
     }
@@ -265,7 +265,7 @@ impl<K: Kind> fmt::Debug for DataType<K> {
 }
 
 impl Counter {
-    /// Adds `by`, which can be negative.
+    /// Adds `by`, which can be negative, in the next [`store`](DataType::store).
     pub fn increment(&mut self, by: i64) -> &mut Self {
         self.pending.increment(by);
         self

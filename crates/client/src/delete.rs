@@ -1,5 +1,3 @@
-//! Deletes keys.
-
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Defines the errors of failed requests. Each error tells whether the request may have changed the data.
+//! Each error tells whether the request may have changed the data.
 
 use std::io;
 use std::time::Duration;
@@ -69,7 +69,7 @@ pub enum Error {
         /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
-    /// The request was not completed in time.
+    /// The time limit of the client or of the node passed before the request was completed.
     #[error("timed out{}", format_timeout(*.after))]
     TimedOut {
         /// The time limit of this client. `None`: the node reported the timeout.
@@ -134,7 +134,7 @@ pub enum Fate {
     Unknown,
 }
 
-/// The reason why the condition of a write did not hold.
+/// The state of the key that made a conditional write fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnmetCondition {
     /// The key exists, but the condition requires that it does not.

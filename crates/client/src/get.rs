@@ -1,5 +1,3 @@
-//! Reads keys.
-
 use std::time::Duration;
 
 use bytes::Bytes;

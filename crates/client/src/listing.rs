@@ -55,7 +55,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
         }))
     }
 
-    /// Returns the next item, or `None` at the end.
+    /// Waits for more of the response if necessary. It returns `None` at the end, and after an error.
     pub async fn next(&mut self) -> Option<Result<T, Error>> {
         self.0.next().await
     }

@@ -19,7 +19,7 @@ const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) struct Node {
-    /// The address in the form `host:port`.
+    /// The form is `host:port`.
     pub address: String,
     credentials: Option<Credentials>,
     limits: Limits,
@@ -109,7 +109,6 @@ impl Node {
         self.requests.load(Ordering::Relaxed)
     }
 
-    /// Returns how long the client will still avoid this node.
     pub fn backoff_left(&self) -> Duration {
         let until = self.state().avoided_until;
         until.map(|until| until.saturating_duration_since(Instant::now())).unwrap_or_default()

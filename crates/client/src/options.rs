@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Converts a timeout to the protocol's format. Longer timeouts are cut to the maximum.
+/// Timeouts that exceed the protocol's maximum are cut to it.
 pub(crate) fn to_milliseconds(timeout: Duration) -> u32 {
     u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
 }

@@ -1,5 +1,3 @@
-//! Defines properties of buckets and bucket types.
-
 use bytes::Bytes;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{
@@ -12,7 +10,7 @@ use crate::call::{Call, RetryPolicy};
 use crate::error::Error;
 use crate::quorum::Quorum;
 
-/// The properties of a bucket or a bucket type. A request that sets properties changes only those that are `Some`.
+/// The settings of a bucket or a bucket type. A request that sets properties changes only those that are `Some`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Props {
     /// N, the number of a key's homes.
@@ -21,17 +19,17 @@ pub struct Props {
     pub allow_mult: Option<bool>,
     /// This is true if the write with the latest clock replaces all others.
     pub last_write_wins: Option<bool>,
-    /// The default R of reads.
+    /// The number of replicas that must respond to a read, unless the request sets it.
     pub r: Option<Quorum>,
-    /// The default PR of reads.
+    /// The number of homes that must be among the replicas that respond to a read, unless the request sets it.
     pub pr: Option<Quorum>,
-    /// The default W of writes.
+    /// The number of replicas that must store a write, unless the request sets it.
     pub w: Option<Quorum>,
-    /// The default PW of writes.
+    /// The number of homes that must be among the replicas that store a write, unless the request sets it.
     pub pw: Option<Quorum>,
-    /// The default DW of writes.
+    /// The number of replicas that must store a write durably, unless the request sets it.
     pub dw: Option<Quorum>,
-    /// The default RW of deletes.
+    /// The value of R and W for a delete, unless the request sets them.
     pub rw: Option<Quorum>,
     /// This is true if a majority of homes without the key is enough for the result "not found". This matters only if
     /// `notfound_ok` is `false`.
@@ -41,9 +39,9 @@ pub struct Props {
     /// The data type of the values: `counter`, `set`, `map`, `gset` or `hll`. It cannot change after the bucket type has been
     /// created.
     pub datatype: Option<String>,
-    /// This is true if each key is written only once.
+    /// This is true if clients promise to write each key only once. It can be set only when a bucket type is created.
     pub write_once: Option<bool>,
-    /// The precision of HyperLogLogs.
+    /// A number from 4 to 16; the default is 14. A higher one gives better estimates. It can only be reduced later.
     pub hll_precision: Option<u8>,
 }
 
@@ -92,7 +90,7 @@ impl Props {
 }
 
 impl Bucket {
-    /// Reads the properties of the bucket.
+    /// Reads the effective properties, including those that the bucket inherits from its type.
     ///
     /// # Errors
     ///
@@ -104,7 +102,7 @@ impl Bucket {
         Ok(Props::from_message(&response.props))
     }
 
-    /// Changes properties of the bucket.
+    /// Changes only the properties that are `Some`, and overrides those of the bucket's type.
     ///
     /// # Errors
     ///
@@ -144,7 +142,7 @@ impl BucketType {
         Ok(Props::from_message(&response.props))
     }
 
-    /// Changes properties of the bucket type. Only operators can create a bucket type, with `cartwheel admin bucket-type`.
+    /// Changes only the properties that are `Some`. Operators create types with `cartwheel admin bucket-type`.
     ///
     /// # Errors
     ///

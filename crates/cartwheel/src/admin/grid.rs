@@ -15,7 +15,7 @@ impl Grid {
         Self { header: header.to_vec(), lines: Vec::new() }
     }
 
-    /// Adds a row. Each cell is a list of words, which is wrapped to the width of its column.
+    /// Each cell is a list of words, which is wrapped to the width of its column.
     pub fn row(&mut self, cells: &[Vec<String>]) {
         let cells: Vec<_> =
             cells.iter().zip(&self.header).map(|(words, (_, width))| wrap(words, *width)).collect();

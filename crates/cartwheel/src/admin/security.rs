@@ -114,7 +114,7 @@ async fn send(request: &SecurityRequest, client: &Client) -> Result<ExitCode, St
     }
 }
 
-/// Enables security. Then it prints what operators must know, because they will need credentials from now on.
+/// This also prints what operators must know, because they will need credentials from now on.
 async fn enable(client: &Client) -> Result<ExitCode, String> {
     // The report is requested first, because the node may refuse this request once security is enabled.
     let report: SecurityReport = client.get("/cartwheel/security").await?;

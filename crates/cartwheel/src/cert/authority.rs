@@ -22,7 +22,7 @@ const FILE_NAME: &str = "ca";
 pub struct Authority(Issuer<'static, KeyPair>);
 
 impl Authority {
-    /// Creates an authority in `dir`, and returns the paths of the new files.
+    /// Returns the paths of the new files.
     pub fn make(dir: &Path, days: u32) -> Result<Vec<PathBuf>, String> {
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
         // The id distinguishes this authority from others, which could otherwise have the same name.

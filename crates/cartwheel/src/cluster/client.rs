@@ -20,10 +20,10 @@ use crate::output::report_failure;
 
 const HTTP: &str = "http://";
 const HTTPS: &str = "https://";
-/// The default time limit for a response. It is longer than the time for which the node itself waits for its disk.
+/// This default is longer than the time for which the node itself waits for its disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// The maximum size of a response. A ring with 65,536 partitions fits.
+/// A ring with 65,536 partitions fits.
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub struct Client {
     advice: &'static str,
 }
 
-/// Runs a command. If it fails, this prints the reason, which is one line.
+/// If the command fails, this prints the reason, which is one line.
 pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime.block_on(command).unwrap_or_else(|why| report_failure(&why)),

@@ -80,7 +80,7 @@ fn staged_change(change: &ChangeReport) -> String {
     }
 }
 
-/// Formats a plan. `alive_but_removed` contains the members that the plan treats as dead, but that answer.
+/// `alive_but_removed` contains the members that the plan treats as dead, but that answer.
 pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     let mut lines = Vec::new();
     if !plan.changes.is_empty() {

@@ -30,7 +30,7 @@ pub struct Child {
 }
 
 impl Child {
-    /// Starts a node. Its output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
+    /// The node's output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
     pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
         let log = File::options().append(true).create(true).open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)

@@ -1,5 +1,3 @@
-//! Summarizes the replayed boots as text.
-
 use std::collections::BTreeMap;
 
 use super::time_arg::format_wall_time;

@@ -9,9 +9,8 @@ use crate::replay::parse_time;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimeArg {
-    /// The time since the start of the recordings.
     SinceStart(Span),
-    /// A wall-clock time in microseconds since 1970.
+    /// The number of microseconds since 1970.
     WallClock(u64),
 }
 
@@ -43,7 +42,7 @@ impl TimeArg {
     }
 }
 
-/// Formats a wall-clock time, such as `2026-11-28 20:13:01.500000 UTC`.
+/// Returns a text such as `2026-11-28 20:13:01.500000 UTC`.
 pub fn format_wall_time(us: u64) -> String {
     let at = SystemTime::UNIX_EPOCH + std::time::Duration::from_micros(us);
     let text = humantime::format_rfc3339_micros(at).to_string();

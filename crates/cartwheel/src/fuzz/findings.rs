@@ -46,7 +46,6 @@ impl Findings<'_> {
         if run == planned { format!("{run} seeds") } else { format!("{run} of {planned} seeds") }
     }
 
-    /// Returns the reason why the campaign ended before it had run all seeds.
     pub fn stop_note(&self) -> Option<String> {
         let seeds = self.seeds();
         Some(match self.stopped_by? {

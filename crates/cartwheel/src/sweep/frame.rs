@@ -37,7 +37,7 @@ impl Column {
 }
 
 impl Kind {
-    /// Parses a cell. It returns `None` if the text has another type.
+    /// Returns `None` if the text has another type.
     pub fn read(self, text: &str) -> Option<Cell> {
         if text.is_empty() {
             return Some(Cell::Null);
@@ -67,7 +67,7 @@ impl Kind {
     }
 }
 
-/// Creates a cell from a count. Values above the maximum of the column type are replaced with the maximum.
+/// Counts above the maximum of the column type are replaced with the maximum.
 pub fn count(count: u64) -> Cell {
     i64::try_from(count).unwrap_or(i64::MAX).into()
 }

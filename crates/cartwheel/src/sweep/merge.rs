@@ -81,8 +81,7 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the common metadata of the tables, as far as they have any. It fails if the tables belong to different
-/// sweeps.
+/// Ignores tables without metadata. It fails if the tables belong to different sweeps.
 fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
     let mut known = inputs.iter().filter(|input| !input.frame.metadata.is_empty());
     let Some(first) = known.next() else { return Ok(Metadata::new()) };

@@ -18,7 +18,7 @@ use parquet::schema::types::{Type, TypePtr};
 
 use super::frame::{Cell, Column, Frame, Kind};
 
-/// The number of rows in a row group. It is fixed, so that the same rows always give the same file.
+/// The number is fixed, so that the same rows always give the same file.
 const ROW_GROUP_ROWS: usize = 65_536;
 
 pub fn write(frame: &Frame, out: &mut (impl Write + Send)) -> io::Result<()> {

@@ -28,7 +28,7 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Creates the plan. This loads the scenario of every combination, so that no invalid setting is found only after hours.
+    /// Loads the scenario of every combination, so that no invalid setting is found only after hours.
     pub fn new(path: &Path, varied: &[VariedSetting], seeds: Range<u64>) -> Result<Self, String> {
         let is_repeated = |&at: &usize| varied[..at].iter().any(|other| other.path() == varied[at].path());
         if let Some(twice) = (1..varied.len()).find(is_repeated) {
@@ -70,7 +70,7 @@ impl Plan {
     }
 }
 
-/// Parses a scenario file without its seed, which a sweep does not use. A `Table` has no integers from 2^63 on, but a seed can be that large.
+/// A sweep does not use the file's seed. A `Table` has no integers from 2^63 on, but a seed can be that large.
 fn parse_without_seed(text: &str) -> Result<Table, toml::de::Error> {
     let mut document = DeTable::parse(text)?;
     document.get_mut().remove("seed");
@@ -88,8 +88,8 @@ fn columns(varied: &[VariedSetting], measures: &[Measure]) -> Vec<Column> {
     columns
 }
 
-/// Returns the metadata of the table. It does not depend on the shard or the machine, so the merged table is the same
-/// as that of a single machine.
+/// The metadata does not depend on the shard or the machine, so the merged table is the same as that of a single
+/// machine.
 fn metadata(path: &Path, text: &str, varied: &[VariedSetting], seeds: &Range<u64>, rows: u64) -> Metadata {
     let name = path.file_name().unwrap_or_default();
     let varied: String = varied.iter().map(|vary| format!(" --vary {vary}")).collect();
@@ -120,7 +120,7 @@ fn varied_scenario(
     Scenario::of_table(&format!("{file}{with}"), table).map_err(|error| error.to_string())
 }
 
-/// Returns all combinations of values. Each combination contains the index of a value for each setting.
+/// Each combination contains the index of a value for each setting.
 fn combinations(varied: &[VariedSetting]) -> Result<Vec<Vec<usize>>, String> {
     let mut all = vec![Vec::new()];
     for vary in varied {

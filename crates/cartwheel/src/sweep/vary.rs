@@ -43,7 +43,7 @@ impl FromStr for VariedSetting {
 }
 
 impl VariedSetting {
-    /// Returns the path of the setting, in the same format as the error messages for scenario files.
+    /// The path has the same format as in the error messages for scenario files.
     pub fn path(&self) -> String {
         self.path.iter().fold(String::new(), |path, step| match step {
             Step::Key(key) if path.is_empty() => key.clone(),
@@ -52,8 +52,7 @@ impl VariedSetting {
         })
     }
 
-    /// Returns the column for this setting. Settings of the cluster have no prefix, unless `is_taken` says that another
-    /// column already has this name.
+    /// Settings of the cluster have no prefix, unless `is_taken` says that another column already has this name.
     pub fn column(&self, is_taken: impl Fn(&str) -> bool) -> Column {
         let path = self.path().replace(['.', '['], "_").replace(']', "");
         let name = path.strip_prefix("cluster_").unwrap_or(&path);

@@ -7,7 +7,7 @@ use crate::cluster::{Cluster, Node, wait_until};
 
 const CLIENTS: u32 = 6;
 const ROUNDS: usize = 3;
-/// The number of writes that must be acknowledged in each round before the nodes are killed.
+/// In each round, the nodes are killed only after this many writes have been acknowledged.
 const ACKED_PER_ROUND: usize = 150;
 
 #[test]

@@ -11,10 +11,9 @@ use cartwheel_check::{Copies, Copy, Explanations, History, Operation, Outcome, W
 use crate::cluster::Node;
 use crate::http::{Response, get, put_as};
 
-/// The number of carts. All clients use the same carts.
+/// All clients use the same carts.
 const CARTS: u64 = 4;
 
-/// The state that all clients share.
 pub struct CartWorkload {
     nodes: Vec<SocketAddr>,
     /// The number of nodes that a client tries in turn before a request fails.
@@ -65,7 +64,7 @@ impl CartWorkload {
         self.history.lock().expect("whole").acked().count()
     }
 
-    /// Returns the requests that failed at all nodes, each with the result of every attempt.
+    /// Each request in the result failed at all nodes, and lists the result of every attempt.
     pub fn failed_requests(&self) -> Vec<Vec<String>> {
         self.failed_requests.lock().expect("whole").clone()
     }

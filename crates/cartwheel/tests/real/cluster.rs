@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::http;
 
-/// The time limit for all waits. It is generous, because the machine may be busy with other work.
+/// The limit is generous, because the machine may be busy with other work.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// All processes that the tests start. They end if the tests are killed.
@@ -73,7 +73,6 @@ pub fn free_address() -> SocketAddr {
     ([127, 0, 0, 1], free_ports(1)).into()
 }
 
-/// A node: its files, its addresses, and its process if it is running.
 pub struct Node {
     pub name: String,
     pub http: SocketAddr,
@@ -111,7 +110,6 @@ impl Node {
         fs::write(self.config(), text).expect("written");
     }
 
-    /// Adds lines and tables to the configuration.
     pub fn configure_also(&self, lines: &str, tables: &str) {
         let before = fs::read_to_string(self.config()).expect("configured");
         fs::write(self.config(), format!("{lines}\n{before}\n{tables}\n")).expect("written");
@@ -184,7 +182,6 @@ impl Node {
             && peers.iter().all(|peer| peer["connects"].as_u64().is_some_and(|times| times > 0))
     }
 
-    /// Kills the process with `kill -9`.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("killed");
@@ -209,12 +206,12 @@ impl Node {
         fs::remove_dir_all(self.dir.join("data")).expect("removed");
     }
 
-    /// Copies the data directory. The node must not be running.
+    /// The node must not be running.
     pub fn copy_data(&self) {
         copy(&self.dir.join("data"), &self.dir.join("backup"));
     }
 
-    /// Replaces the data directory with the copy. The node must not be running.
+    /// The node must not be running.
     pub fn restore_copy(&self) {
         self.lose_disk();
         fs::rename(self.dir.join("backup"), self.dir.join("data")).expect("renamed");
@@ -229,7 +226,7 @@ impl Node {
         kill_process(self.pid(), signal).expect("signalled");
     }
 
-    /// Stops the node with SIGTERM, and returns its exit status.
+    /// Sends SIGTERM, and waits for the process to end.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         let mut child = self.child.take().expect("it runs");
@@ -252,13 +249,12 @@ impl Node {
         serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}"))
     }
 
-    /// Runs a subcommand of `cartwheel cluster` on this node.
     pub fn cluster_command(&self, words: &[&str]) -> Output {
         let url = format!("http://{}", self.http);
         cartwheel().arg("cluster").args(words).args(["--node", &url]).output().expect("the binary")
     }
 
-    /// Runs a subcommand of `cartwheel cluster`, which must succeed, and returns its output.
+    /// Panics if the command fails.
     pub fn cluster_command_output(&self, words: &[&str]) -> String {
         let Output { status, stdout, stderr } = self.cluster_command(words);
         let error = String::from_utf8_lossy(&stderr).into_owned();
@@ -297,7 +293,6 @@ pub fn wait_until_all_are_connected(nodes: &[Node]) {
     }
 }
 
-/// A cluster of nodes that know each other.
 pub struct Cluster {
     pub nodes: Vec<Node>,
     /// This field is declared last, because the directory must be dropped after the nodes.
@@ -310,12 +305,11 @@ impl Cluster {
         Self::of_three_with(&[])
     }
 
-    /// Starts three nodes with these additional settings.
     pub fn of_three_with(lines: &[&str]) -> Self {
         Self::of_three_each(|_| lines.join("\n"))
     }
 
-    /// Starts three nodes. `lines` returns the additional settings of each node.
+    /// `lines` returns the additional settings of each node.
     pub fn of_three_each(lines: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
         let mut nodes: Vec<Node> = ["n1", "n2", "n3"].map(|name| Node::new(&dir, name)).into();

@@ -72,7 +72,6 @@ impl Drop for DevCluster {
     }
 }
 
-/// Returns whether `n1`, `n2` and `n3` were all stopped cleanly the last time.
 fn all_stopped_cleanly(data: &str) -> bool {
     ["n1", "n2", "n3"].iter().all(|node| {
         let boot = std::fs::read_to_string(format!("{data}/{node}/data/boot")).expect("a boot file");

@@ -44,7 +44,7 @@ impl Response {
     }
 }
 
-/// Sends a request, and returns the complete response. It fails if the connection is refused or breaks.
+/// Waits for the complete response. It fails if the connection is refused or breaks.
 pub fn send(
     to: SocketAddr,
     method: &str,
@@ -61,7 +61,6 @@ pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Sends a request on an existing connection.
 pub fn exchange(
     stream: &mut (impl Read + Write),
     to: &str,

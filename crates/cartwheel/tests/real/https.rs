@@ -15,7 +15,6 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use crate::cluster::{Node, cartwheel};
 use crate::http::{self, Response};
 
-/// A certificate authority in a directory.
 pub struct Authority(PathBuf);
 
 impl Authority {
@@ -45,7 +44,7 @@ impl Authority {
         Identity(self.0.join(name))
     }
 
-    /// Creates an expired certificate for a node. `cartwheel cert` cannot do this.
+    /// `cartwheel cert` cannot create an expired certificate.
     pub fn certify_expired(&self, name: &str, dir: &Path) {
         let key = KeyPair::from_pem(&std::fs::read_to_string(self.0.join("ca.key")).expect("a key"));
         let ca = std::fs::read_to_string(self.ca()).expect("a certificate");
@@ -73,7 +72,6 @@ pub fn peer_tls_config(authority: &Authority, name: &str) -> String {
     format!("[tls]\nca = \"{}\"\ncertificate = \"{name}.pem\"\nkey = \"{name}.key\"\n", ca.display())
 }
 
-/// Returns the TLS settings for the clients of a node.
 pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
     let (ca, name) = (authority.ca(), &node.name);
     format!(
@@ -109,7 +107,7 @@ impl Client {
         Self(Arc::new(config))
     }
 
-    /// Sends a request. `credentials` has the form `user:password`.
+    /// `credentials` has the form `user:password`.
     pub fn send(
         &self,
         to: SocketAddr,

@@ -253,7 +253,6 @@ fn indexes_are_queried_by_term_by_range_in_pages_and_as_a_stream() {
     );
 }
 
-/// When a value is replaced or deleted, its index entries are removed too.
 #[test]
 fn index_entries_are_removed_with_their_value() {
     let dir = tempfile::tempdir().expect("a directory");

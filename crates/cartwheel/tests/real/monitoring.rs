@@ -1,5 +1,3 @@
-//! Tests the pages for monitoring.
-
 use std::collections::BTreeMap;
 
 use crate::cluster::{Cluster, Node, wait_until};

@@ -17,9 +17,7 @@ use prost::Message;
 use crate::cluster::{Cluster, Node, free_address, wait_until};
 use crate::http;
 
-/// The time limit for each response.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 pub trait Connection: Read + Write + Send {}
@@ -115,7 +113,6 @@ impl Client {
     }
 }
 
-/// Returns the text of an error response, or `None` for any other frame.
 pub fn error_of(frame: &Frame) -> Option<String> {
     (frame.code == code::ERROR_RESP).then(|| {
         let error = RpbErrorResp::decode(frame.body.clone()).expect("an error");
@@ -137,7 +134,7 @@ pub fn put(bucket: &str, key: &str, value: &str) -> RpbPutReq {
     RpbPutReq { bucket: bytes(bucket), key: Some(bytes(key)), content, ..RpbPutReq::default() }
 }
 
-/// Starts a cluster with a single node, and returns it with its protocol-buffers address.
+/// Starts the node, and returns it with its protocol-buffers address.
 pub fn single_node(dir: &tempfile::TempDir, lines: &str) -> (Node, SocketAddr) {
     let mut node = Node::new(dir, "n1");
     node.configure("test", &[("n1", node.peer)]);
@@ -147,7 +144,7 @@ pub fn single_node(dir: &tempfile::TempDir, lines: &str) -> (Node, SocketAddr) {
     (node, pb)
 }
 
-/// Starts a cluster with three nodes, and returns it with their protocol-buffers addresses.
+/// Starts the nodes, and returns them with their protocol-buffers addresses.
 pub fn three_nodes() -> (Cluster, [SocketAddr; 3]) {
     let addresses = [free_address(), free_address(), free_address()];
     let cluster = Cluster::of_three_each(|index| format!("pb = \"{}\"", addresses[index]));

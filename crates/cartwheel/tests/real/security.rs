@@ -52,12 +52,10 @@ pub fn hash(password: &str) -> String {
     String::from_utf8(done.stdout).expect("text").trim().to_owned()
 }
 
-/// Starts a node with users and an HTTPS address.
 fn node_with_users(dir: &TempDir, authority: &Authority) -> (Node, SocketAddr) {
     node_with_users_and_grants(dir, authority, "")
 }
 
-/// Starts a node with users and these additional grants.
 pub fn node_with_users_and_grants(dir: &TempDir, authority: &Authority, grants: &str) -> (Node, SocketAddr) {
     let mut node = Node::new(dir, "n1");
     node.configure("test", &[("n1", node.peer)]);

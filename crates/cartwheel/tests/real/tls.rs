@@ -95,7 +95,7 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     assert!(n1.status()["strangers"]["peers_refused"].as_u64().is_some_and(|refused| refused >= 6));
 }
 
-/// Returns whether the node has logged this text. It ignores the escaping of quotes.
+/// Ignores the escaping of quotes.
 fn has_logged(node: &Node, what: &str) -> bool {
     node.log().replace('\\', "").contains(what)
 }

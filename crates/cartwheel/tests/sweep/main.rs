@@ -10,7 +10,7 @@ use std::process::{Command, Output};
 
 const SCENARIO: &str = include_str!("../small.toml");
 
-/// Arguments for six runs: three values, each with two seeds.
+/// Three values are each run with two seeds.
 const SIX_RUNS: [&str; 4] = ["--vary", "r=1,2,3", "--seeds", "2"];
 
 /// Creates a directory that contains the scenario as `small.toml`.
@@ -25,7 +25,6 @@ fn sweep(directory: &Path, args: &[&str]) -> Output {
     Command::new(binary).arg("sweep").args(args).current_dir(directory).output().unwrap()
 }
 
-/// Runs a sweep that must succeed, and returns its output.
 fn run_successfully(directory: &Path, args: &[&str]) -> String {
     let output = sweep(directory, args);
     let error = String::from_utf8_lossy(&output.stderr);
@@ -33,7 +32,6 @@ fn run_successfully(directory: &Path, args: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs a sweep with [`SIX_RUNS`], and returns the output.
 fn run_six(directory: &Path, args: &[&str]) -> String {
     run_successfully(directory, &[&["small.toml"], &SIX_RUNS[..], args].concat())
 }

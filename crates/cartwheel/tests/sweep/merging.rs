@@ -1,5 +1,3 @@
-//! Tests shards, and how they are merged.
-
 use crate::{directory, read_file, run_refused, run_six, run_successfully};
 
 #[test]

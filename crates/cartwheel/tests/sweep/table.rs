@@ -1,5 +1,3 @@
-//! Tests the content of tables.
-
 use std::fs::File;
 
 use parquet::file::reader::{FileReader, SerializedFileReader};

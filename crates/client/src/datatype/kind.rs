@@ -13,11 +13,11 @@ mod sealed {
     pub trait Seal {}
 }
 
-/// A data type. The trait is sealed: programs cannot add their own data types.
+/// The type parameter of a [`DataType`](super::DataType). The trait is sealed: programs cannot add data types.
 pub trait Kind: sealed::Seal {
-    /// The value that a read returns.
+    /// The result of [`fetch`](super::DataType::fetch) and [`store`](super::DataType::store).
     type Value: Clone + Debug + Send + Sync;
-    /// The pending operations.
+    /// The changes that [`edit`](super::DataType::edit) collects until the next `store`.
     type Ops: Clone + Debug + Default + Send + Sync;
     #[doc(hidden)]
     const TYPE: DtType;
@@ -40,19 +40,19 @@ pub trait Kind: sealed::Seal {
     }
 }
 
-/// The data type of a [`Counter`](super::Counter).
+/// Makes a handle a [`Counter`](super::Counter), whose value is an `i64`.
 #[derive(Clone, Copy, Debug)]
 pub enum CounterKind {}
-/// The data type of a [`Set`](super::Set).
+/// Makes a handle a [`Set`](super::Set), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum SetKind {}
-/// The data type of a [`Map`](super::Map).
+/// Makes a handle a [`Map`](super::Map), whose value is a [`MapValue`].
 #[derive(Clone, Copy, Debug)]
 pub enum MapKind {}
-/// The data type of a [`GSet`](super::GSet).
+/// Makes a handle a [`GSet`](super::GSet), whose value is a `BTreeSet<Bytes>`.
 #[derive(Clone, Copy, Debug)]
 pub enum GSetKind {}
-/// The data type of an [`Hll`](super::Hll).
+/// Makes a handle an [`Hll`](super::Hll), whose value is the estimated number of elements as a `u64`.
 #[derive(Clone, Copy, Debug)]
 pub enum HllKind {}
 

@@ -1,5 +1,3 @@
-//! Defines maps, whose fields are data types too.
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
@@ -7,7 +5,7 @@ use cartwheel_riak::pb::message::{FlagOp, MapEntry, MapField, MapFieldType, MapO
 
 use super::ops::{CounterOps, FlagOps, RegisterOps, SetOps};
 
-/// The type of a field. Fields with the same name but different types are different fields.
+/// A part of a field's identity: fields with the same name but different types are different fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldType {
     /// A number. Concurrent increments are added up.
@@ -37,7 +35,7 @@ pub struct MapValue {
     pub maps: BTreeMap<Bytes, MapValue>,
 }
 
-/// Pending operations on a map.
+/// The changes and removals of fields that the next [`store`](super::DataType::store) sends in one request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MapOps {
     counters: BTreeMap<Bytes, CounterOps>,
@@ -67,27 +65,27 @@ impl MapValue {
 }
 
 impl MapOps {
-    /// Returns the pending operations on the counter `name`.
+    /// Selects a counter to increment. If the increments add up to 0, the field gets no update.
     pub fn counter(&mut self, name: impl Into<Bytes>) -> &mut CounterOps {
         self.counters.entry(name.into()).or_default()
     }
 
-    /// Returns the pending operations on the set `name`.
+    /// Selects a set to change. The field gets no update until an element is added or removed.
     pub fn set(&mut self, name: impl Into<Bytes>) -> &mut SetOps {
         self.sets.entry(name.into()).or_default()
     }
 
-    /// Returns the pending operations on the register `name`.
+    /// Selects a register to change. The field gets no update until a value is assigned.
     pub fn register(&mut self, name: impl Into<Bytes>) -> &mut RegisterOps {
         self.registers.entry(name.into()).or_default()
     }
 
-    /// Returns the pending operations on the flag `name`.
+    /// Selects a flag to change. The field gets no update until it is enabled or disabled.
     pub fn flag(&mut self, name: impl Into<Bytes>) -> &mut FlagOps {
         self.flags.entry(name.into()).or_default()
     }
 
-    /// Returns the pending operations on the inner map `name`.
+    /// Selects an inner map to change. The field gets no update until one of its fields is changed or removed.
     pub fn map(&mut self, name: impl Into<Bytes>) -> &mut MapOps {
         self.maps.entry(name.into()).or_default()
     }

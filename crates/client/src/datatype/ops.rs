@@ -1,36 +1,34 @@
-//! Defines pending operations on the values of data types.
-
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{CounterOp, SetOp};
 
-/// Pending operations on a counter.
+/// The sum of the increments that have not been sent yet. A sum of 0 is not sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CounterOps {
     by: i64,
 }
 
-/// Pending operations on a set.
+/// The additions and removals that have not been sent yet. For each element, only the last call counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SetOps {
     adds: BTreeSet<Bytes>,
     removes: BTreeSet<Bytes>,
 }
 
-/// Pending operations on a set that only grows, or on a HyperLogLog.
+/// The elements that have not been sent yet to a set that only grows, or to a HyperLogLog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ElementOps {
     pub(super) adds: BTreeSet<Bytes>,
 }
 
-/// Pending operations on a register in a map.
+/// An assignment that has not been sent yet. It replaces any earlier one that is still pending.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RegisterOps {
     pub(super) value: Option<Bytes>,
 }
 
-/// Pending operations on a flag in a map.
+/// The state of a flag that has not been sent yet. Only the last call of `enable` or `disable` counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FlagOps {
     pub(super) on: Option<bool>,
@@ -87,7 +85,7 @@ impl ElementOps {
 }
 
 impl RegisterOps {
-    /// Sets the value of the register. Of concurrent assignments, the one with the latest clock wins.
+    /// Of concurrent assignments, the one with the latest clock wins.
     pub fn assign(&mut self, value: impl Into<Bytes>) -> &mut Self {
         self.value = Some(value.into());
         self
