@@ -1,4 +1,4 @@
-//! Tests the figures that a run reports about its clients.
+//! Tests that a report counts the requests, latencies and lost writes of clients correctly.
 
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::report::Counter;

@@ -157,7 +157,6 @@ impl Disk {
         })
     }
 
-    /// Returns the key of each update that is not durable.
     pub fn unsynced_keys(&self) -> impl Iterator<Item = &Key> {
         self.log.unsynced().map(|update| &update.key)
     }
@@ -287,7 +286,6 @@ impl Disk {
         Ok(change)
     }
 
-    /// Sets whether syncs report success without doing anything.
     pub fn set_lying(&mut self, is_lying: bool) {
         self.is_sound &= !is_lying;
         self.log.set_lying(is_lying);

@@ -12,14 +12,14 @@ use cartwheel_core::Key;
 use crate::simulator::lookup::Lookup;
 use crate::simulator::streams::{Component, Draws, Streams, mix};
 
-/// The place of an event. Nodes are counted from 0.
+/// Nodes are counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventPlace {
     /// A link between two nodes. `kind` is the number of the [message kind](super::network).
     Link { from: u32, to: u32, kind: u8 },
     /// A client's request on its way to a node. The client is left out, because shrinking a run renumbers the clients.
     Request { node: u32 },
-    /// A node's disk.
+    /// Each kind of `work` has its own random numbers.
     Disk { node: u32, work: DiskWork },
 }
 
@@ -51,7 +51,6 @@ pub enum DiskWork {
 pub struct Subject(u64);
 
 impl Subject {
-    /// The subject of events that are about nothing in particular.
     pub const NONE: Self = Self(0);
 
     pub fn key(key: &Key) -> Self {
@@ -64,7 +63,7 @@ impl Subject {
     }
 }
 
-/// The seed of one event. The seed of a reply is derived from the seed of its request.
+/// The seed of a reply is derived from the seed of its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EventSeed(u64);
 
@@ -162,7 +161,6 @@ mod tests {
             with.eq(first_numbers(&rest))
         }
 
-        /// Checks that events of earlier intervals do not change the numbers of later events.
         fn events_of_earlier_intervals_do_not_matter(before: Vec<(u16, bool, u8)>, after: Vec<(u16, bool, u8)>) -> bool {
             let sorted = |mut events: Vec<(u16, bool, u8)>, from: u16| {
                 events.iter_mut().for_each(|(at, ..)| *at = from + *at % 10_000);

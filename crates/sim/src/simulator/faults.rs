@@ -230,7 +230,6 @@ impl Simulator<'_> {
         }
     }
 
-    /// Stops a node for good.
     pub(super) fn destroy(&mut self, node: u32) {
         self.processes[node as usize].exists = false;
         self.lose_power(node);

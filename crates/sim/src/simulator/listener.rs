@@ -11,7 +11,7 @@ use crate::views::report::Report;
 #[allow(missing_docs, reason = "the fields are described above")]
 #[derive(Clone, Copy, Debug)]
 pub enum NodeEvent<'a> {
-    /// The node was started.
+    /// The node was started. This event occurs again at each restart.
     Born {
         node: u32,
         config: &'a Config,

@@ -12,7 +12,7 @@ use cartwheel_core::{Input, Key};
 use super::{Event, Simulator};
 use crate::scenario::Counter;
 
-/// The time that a client needs to process a part of a listing, in nanoseconds.
+/// The time that a client needs to process a part of a listing.
 const PART_NS: u64 = 3_000_000;
 
 #[derive(Debug, Default)]

@@ -5,7 +5,6 @@
 #[expect(clippy::disallowed_types, reason = "its order stays in here")]
 type Map<K, V> = std::collections::HashMap<K, V, rustc_hash::FxBuildHasher>;
 
-/// A hash map whose order is not visible.
 #[derive(Clone, Debug)]
 pub struct Lookup<K, V>(Map<K, V>);
 

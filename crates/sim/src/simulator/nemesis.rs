@@ -1,4 +1,4 @@
-//! Injects random faults, within the limits of what the cluster must survive.
+//! Chooses random faults that the cluster must survive.
 
 mod follow_up;
 
@@ -111,7 +111,6 @@ fn lossy_node(fault: &Fault) -> Option<u32> {
     }
 }
 
-/// Returns the lowest number of homes that the keys of any bucket have.
 fn fewest_homes(scenario: &Scenario) -> u8 {
     let set = scenario.fault.iter().filter_map(|fault| match fault {
         Fault::SetBucketProps { n_val, .. } => *n_val,
@@ -120,7 +119,7 @@ fn fewest_homes(scenario: &Scenario) -> u8 {
     set.fold(scenario.cluster.n, u8::min)
 }
 
-/// Draws random faults.
+/// Draws random faults within a [`Budget`]. The caller has to inject them.
 #[derive(Debug)]
 pub struct Nemesis {
     spec: NemesisSpec,

@@ -37,7 +37,7 @@ pub struct Network {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFault {
-    /// No message arrives.
+    /// No message arrives. The opposite direction is a separate link.
     Cut,
     /// Replies to reads and writes do not arrive. All other messages do.
     AcksDropped,

@@ -176,7 +176,6 @@ impl Oracle {
         self.check_trees(snapshot, node, "after the disk was wiped");
     }
 
-    /// `node` has an old copy of its disk.
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         self.on_disk_lost(snapshot, node);
         self.overlap.on_disk_restored();

@@ -25,7 +25,7 @@ const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
 #[derive(Debug)]
 pub(crate) struct Process {
     pub config: Config,
-    /// The number of starts of the process. Events that were scheduled for an earlier start are ignored.
+    /// Events that were scheduled for an earlier start are ignored.
     pub starts: u32,
     /// The protocol core, or `None` while the node is down.
     pub node: Option<Node>,
@@ -150,7 +150,7 @@ impl Process {
         is_up.then(|| self.started_ns.max(self.paused_until_ns))
     }
 
-    /// Returns the status of the node, or `None` while it is down.
+    /// Returns `None` while the node is down.
     pub fn status(&self) -> Option<Status<'_>> {
         self.node.as_ref().map(Node::status)
     }

@@ -7,7 +7,7 @@ use slab::Slab;
 
 /// An event is due soon if at most this time is left.
 const SOON_NS: u64 = 50_000_000;
-/// The maximum length of [`Queue::soon`]. Further events go to the heap.
+/// If [`Queue::soon`] has this many events, further events go to the heap.
 const SOON_EVENTS_MAX: usize = 32;
 
 /// Future events of type `E`. The heap moves only small entries, and the events stay where they are in memory. The

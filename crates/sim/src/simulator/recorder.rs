@@ -74,7 +74,6 @@ impl Recorder {
         self.recording.steps.push_mut(Step::new(at_ns, lane, what))
     }
 
-    /// Adds a step of a message, such as its sending or its arrival.
     fn message_step(&mut self, at_ns: u64, lane: Lane, what: StepKind, index: usize) {
         let message = &self.recording.messages[index];
         let is_copy = message.copy_of.is_some() && what != StepKind::Send;
@@ -110,7 +109,7 @@ impl Recorder {
         self.message_step(snapshot.at_ns, Lane::Node(from), StepKind::Send, original);
     }
 
-    /// Records an input of a node. If the node is down, it misses the input.
+    /// A node that is down misses the input.
     pub fn record_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
         self.sample(snapshot);
         let (at, lane) = (snapshot.at_ns, Lane::Node(node));
@@ -161,7 +160,7 @@ impl Recorder {
         self.message_step(at, Lane::Node(to), what, message);
     }
 
-    /// Records an output of a node. Messages to peers are recorded by [`Self::record_send`].
+    /// Skips messages to peers, which [`Self::record_send`] records.
     pub fn record_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, output: &Output) {
         let (at, lane) = (snapshot.at_ns, Lane::Node(node));
         match output {

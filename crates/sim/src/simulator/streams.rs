@@ -91,7 +91,7 @@ pub struct Stream<R = ChaCha8Rng>(R);
 pub type Draws = Stream<SplitMix64>;
 
 impl<R: Rng> Stream<R> {
-    /// Draws 64 random bits.
+    /// Draws a number that is uniformly distributed over all values of `u64`.
     pub fn bits(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -102,7 +102,7 @@ impl<R: Rng> Stream<R> {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// Draws an index into a list of the length `len`.
+    /// Draws an index below `len`. For an empty list, it returns 0.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }

@@ -22,7 +22,6 @@ pub struct Question {
     pub node: Option<String>,
 }
 
-/// The question cannot be answered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
     /// The scenario has no such node. Its number of nodes includes the spare ones.
@@ -36,7 +35,6 @@ pub enum ReplayError {
     After { given: Span, end_ns: u64 },
 }
 
-/// Names the nodes n1 to `last`.
 fn nodes_to(last: u32) -> String {
     if last == 1 { "n1".into() } else { format!("n1 to n{last}") }
 }
@@ -76,7 +74,7 @@ pub struct Situation {
     pub nodes: Vec<NodeState>,
     /// The messages about the selected key, or about any key, that have not arrived yet, in the order of sending.
     pub under_way: Vec<PendingMessage>,
-    /// The verdict, if the run is over.
+    /// `None`: the run is not over yet.
     pub verdict: Option<String>,
     /// Explanations of what went wrong.
     pub findings: Vec<String>,
@@ -117,7 +115,6 @@ pub struct NodeState {
     pub view: Option<View>,
 }
 
-/// The record of a key on one disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordState {
     /// The role of the node for the key in the latest ring: `home`, `fallback`, or `stranger` for all other nodes.
@@ -133,7 +130,6 @@ pub struct RecordState {
     pub disk_waits: Vec<String>,
 }
 
-/// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionState {
     /// The write that made the version, by the number that the simulator gave it.
@@ -148,7 +144,6 @@ pub struct VersionState {
     pub written_at: String,
 }
 
-/// The hints of a node for one home.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HomeHints {
     pub home: String,
@@ -204,14 +199,12 @@ pub struct MemberView {
     pub liveness: String,
 }
 
-/// A message that has not arrived yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PendingMessage {
     pub from: String,
     pub to: String,
     pub kind: String,
     pub text: String,
-    /// The keys that the message is about.
     pub keys: Vec<String>,
     /// The time at which it was sent, in nanoseconds of simulated time.
     pub sent_ns: u64,

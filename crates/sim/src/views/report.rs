@@ -33,7 +33,6 @@ impl Violations {
 #[deprecated(note = "renamed to `Violations`")]
 pub type Broken = Violations;
 
-/// One expectation of the scenario, with the result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {
     /// A description of the expected and the actual value.
@@ -73,7 +72,7 @@ pub struct Report {
     pub lost: Vec<String>,
     /// The keys whose replicas differ at the end, at most [`Report::EXAMPLES_MAX`].
     pub diverged: Vec<DivergedKey>,
-    /// The total number of keys whose replicas differ.
+    /// This count includes the keys that `diverged` leaves out.
     pub diverged_keys: u64,
     pub promises: BTreeMap<Promise, Violations>,
     /// The course of the run, in steps of a quarter of a simulated second.
@@ -83,7 +82,7 @@ pub struct Report {
 }
 
 impl Report {
-    /// The maximum number of examples of one kind.
+    /// The limit for `lost` and `diverged`. Further cases are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 
     /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 /// The measurements of one interval. Each interval is a quarter of a simulated second long.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TimelineEntry {
-    /// The start of the interval.
     pub from_ms: u64,
     /// The number of client requests that succeeded in the interval.
     pub requests: u64,

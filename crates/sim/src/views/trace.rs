@@ -60,7 +60,6 @@ impl TraceDigest {
         (self.bytes.as_slice().len() - before) as u64
     }
 
-    /// Returns the digest of all inputs so far.
     pub fn value(&self) -> u128 {
         xxh3_128(self.bytes.as_slice())
     }

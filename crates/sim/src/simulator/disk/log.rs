@@ -17,7 +17,6 @@ use crate::simulator::streams::Draws;
 /// The number of batches in the journal after which their updates move into tables.
 const BATCHES_MAX: u64 = 16;
 
-/// The size of a page of a journal segment.
 const PAGE_BYTES: usize = 4096;
 
 #[derive(Clone, Debug)]

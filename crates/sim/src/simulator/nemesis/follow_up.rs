@@ -10,7 +10,7 @@ pub(super) struct FollowUp {
     downtime_ns: u64,
 }
 
-/// The possible follow-up faults. Each entry is equally likely.
+/// Each entry is equally likely.
 const KINDS: [FaultKind; 8] = [
     FaultKind::Crash,
     FaultKind::Crash,

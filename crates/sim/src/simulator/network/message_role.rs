@@ -9,7 +9,6 @@ use cartwheel_core::message::{
 
 use crate::simulator::event_seeds::Subject;
 
-/// The role of a message in a conversation between two nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     /// A request. Its replies name this operation of the sender.

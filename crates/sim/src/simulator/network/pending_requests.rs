@@ -5,7 +5,7 @@ use cartwheel_core::id::OpId;
 use crate::simulator::event_seeds::EventSeed;
 use crate::simulator::lookup::Lookup;
 
-/// Requests that wait for a reply. After a while, requests without a reply are forgotten.
+/// Requests that get no reply are forgotten after a while.
 #[derive(Debug, Default)]
 pub struct PendingRequests {
     rotated_ns: u64,
@@ -14,7 +14,6 @@ pub struct PendingRequests {
 }
 
 impl PendingRequests {
-    /// The minimum time for which a request is remembered.
     const KEPT_NS_MIN: u64 = 10_000_000_000;
 
     pub fn add(&mut self, now_ns: u64, (from, to): (u32, u32), op: OpId, seed: EventSeed) {

@@ -35,7 +35,6 @@ impl RestOracle {
         }
     }
 
-    /// The time limit has passed, and nodes are still working.
     pub fn on_timeout(&self, at_ns: u64, findings: &mut Findings) {
         let converged_ns = self.converged_ns.unwrap_or(at_ns);
         findings.add(Promise::AtRest, || {

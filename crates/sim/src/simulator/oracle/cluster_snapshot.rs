@@ -68,7 +68,7 @@ impl<'a> ClusterSnapshot<'a> {
         &self.processes[node.0 as usize - 1].disk
     }
 
-    /// Returns the status of `node`, or `None` while it is down.
+    /// Returns `None` while `node` is down.
     pub fn status(&self, node: NodeId) -> Option<Status<'a>> {
         self.processes.get(node.0 as usize - 1)?.status()
     }

@@ -71,7 +71,6 @@ impl HintsSufficeOracle {
         self.has_data_loss = true;
     }
 
-    /// Finishes the puts that must be over by now.
     pub fn finish_old_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
         if let Some(put_duration_max_ns) = self.put_duration_max_ns {
             self.finish_puts(snapshot, snapshot.at_ns.saturating_sub(put_duration_max_ns));

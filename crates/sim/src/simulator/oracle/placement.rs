@@ -26,7 +26,6 @@ use super::{ClusterSnapshot, Findings, Promise, name, seconds};
 /// value (see [`cartwheel_core::ring::claim_homes`]).
 const IMBALANCE_MAX: usize = 2;
 
-/// Remembers the ring versions that have been checked.
 #[derive(Debug, Default)]
 pub struct PlacementOracle {
     first_imbalance: usize,

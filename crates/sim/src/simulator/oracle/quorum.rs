@@ -34,7 +34,6 @@ pub struct NodeKnowledge {
     pub reaped_tombstones: ReapedTombstones,
 }
 
-/// The number of nodes that a request requires, and their roles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumNeeds {
     /// The number of homes that the key has for this request.
@@ -135,7 +134,6 @@ impl QuorumOracle {
         Some(put)
     }
 
-    /// Returns the put that `node` has forwarded as the operation `op`.
     pub fn forwarded_put(&self, node: NodeId, op: OpId) -> Option<PendingPut> {
         self.forwards.get(&(node, op)).cloned()
     }

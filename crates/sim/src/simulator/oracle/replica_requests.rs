@@ -82,7 +82,7 @@ impl ReplicaRequests {
         })
     }
 
-    /// `node` crashed. After its next start it numbers its operations from another number.
+    /// After its next start, `node` numbers its operations from another number.
     pub fn on_crash(&mut self, node: NodeId) {
         *self.node_requests(node) = NodeRequests::default();
     }

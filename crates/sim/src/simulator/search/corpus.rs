@@ -33,7 +33,7 @@ pub struct Corpus {
 /// A kept scenario, with the pair that it was the first to reach.
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
-    /// The scenario. It lists all visits and faults with their times.
+    /// The explicit form of the run, which lists all visits and faults with their times.
     pub scenario: Arc<Scenario>,
     /// A counter and an exponent: the counter reached at least this power of two.
     pub first_to: (Counter, u32),

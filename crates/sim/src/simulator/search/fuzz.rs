@@ -26,12 +26,12 @@ pub struct Campaign {
     pub mutants: BTreeMap<u64, Scenario>,
 }
 
-/// The reaction of a campaign to a failed run.
+/// The choice between finding only the first failing seed and finding all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
     /// The campaign stops at the first failing seed. All seeds before it are run, so the number of threads does not matter.
     Stop,
-    /// The campaign runs all seeds.
+    /// The campaign runs all seeds, and keeps the report of each failed run.
     KeepGoing,
 }
 

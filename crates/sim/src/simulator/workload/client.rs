@@ -12,7 +12,7 @@ use super::arrivals::Arrivals;
 use crate::scenario::{CrashSpec, Span, VisitSpec};
 use crate::simulator::streams::Stream;
 
-/// A request that a client sends to a node.
+/// One attempt of a request. A retry has the same `request` id.
 #[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Debug)]
 pub struct OutgoingRequest {
@@ -62,7 +62,7 @@ pub struct KeyView {
     pub writes: BTreeSet<WriteId>,
 }
 
-/// A request that waits for its response, with all its attempts.
+/// The state of a request over all its attempts.
 #[derive(Debug)]
 pub struct PendingRequest {
     pub key: usize,
@@ -88,7 +88,6 @@ pub enum Action {
     Changing { op: Op, context: Option<Context> },
 }
 
-/// A write that waits for its response.
 #[derive(Clone, Debug)]
 pub struct PendingWrite {
     pub id: WriteId,

@@ -102,17 +102,17 @@ impl Clients {
         &self.history
     }
 
-    /// Returns the ground truth: what the client of each write had seen.
+    /// Returns the ground truth, which records the writes that the client of each write had seen.
     pub fn truth(&self) -> &Truth {
         &self.truth
     }
 
-    /// Returns the statistics of gets and puts.
+    /// Returns the statistics of gets, then those of puts.
     pub fn requests(&self) -> (Requests, Requests) {
         (self.gets.requests(), self.puts.requests())
     }
 
-    /// Returns the number of events of each kind.
+    /// Returns the clients' share of the report's counters, such as missed visits.
     pub fn counters(&self) -> &BTreeMap<Counter, u64> {
         &self.counters
     }

@@ -6,7 +6,7 @@ use super::popularity::Ranks;
 use crate::scenario::{KindSpec, Mix, PopularitySpec, Probability, WorkloadSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// All keys. Workloads that insert keys begin with half of them.
+/// Workloads that insert keys begin with half of the keys.
 #[derive(Debug)]
 pub struct Keyspace {
     keys: Vec<Key>,

@@ -1,4 +1,4 @@
-//! Records the ground truth: what the client of each write had seen, whatever the clocks and versions of servers say.
+//! Records the ground truth: the writes that each writer had seen, whatever the clocks and versions of servers say.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +74,7 @@ impl WriteSet {
         self.word(place / 64) >> (place % 64) & 1 == 1
     }
 
-    /// Adds all writes of `other`.
+    /// Adds all writes of `other`, which must belong to the same key.
     pub fn join(&mut self, other: &Self) {
         if self.rest.len() < other.rest.len() {
             self.rest.resize(other.rest.len(), 0);
@@ -179,7 +179,7 @@ impl Truth {
         self.by_request.insert(request, id);
     }
 
-    /// Returns the write that `request` carries.
+    /// Returns the write that [`set_request`](Self::set_request) has recorded for `request`.
     pub fn of_request(&self, request: RequestId) -> Option<WriteId> {
         self.by_request.get(&request).copied()
     }

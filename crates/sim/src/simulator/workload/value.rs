@@ -56,7 +56,6 @@ impl Items {
     }
 }
 
-/// Returns the value that the write `id` stores.
 pub(super) fn encode(id: WriteId, items: &Items) -> Value {
     let mut value = BytesMut::with_capacity(8 * (1 + items.len()));
     value.put_u64_le(id.0);

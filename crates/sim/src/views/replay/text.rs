@@ -1,11 +1,11 @@
-//! Formats a [`Situation`] as text.
+//! Formats a [`Situation`] for the terminal.
 
 use std::fmt;
 
 use super::{HomeHints, MemberView, NodeState, PendingMessage, RecordState, Situation, VersionState, View};
 use crate::views::words::{join, seconds};
 
-/// The maximum number of lines of a list. Longer lists are cut; `--json` prints them in full.
+/// Longer lists are cut; `--json` prints them in full.
 const LINES_MAX: usize = 40;
 
 impl fmt::Display for Situation {

@@ -26,7 +26,6 @@ const SCRIPTS: [&str; 7] = [
     include_str!("page/start.js"),
 ];
 
-/// Writes the page of a simulated run.
 pub fn write(
     scenario: &Scenario,
     report: &Report,
@@ -37,7 +36,7 @@ pub fn write(
     write_with_head(&title, &PageHead::of(scenario, report, recording), recording, out)
 }
 
-/// Writes the page of a recording with the given `head`. `title` is the title of the browser window.
+/// `title` is the title of the browser window.
 pub fn write_with_head(
     title: &str,
     head: &PageHead,

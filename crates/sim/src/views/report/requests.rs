@@ -1,4 +1,4 @@
-//! Defines the statistics of the clients' requests.
+//! Summarizes the latencies and failures that clients saw.
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
@@ -56,7 +56,6 @@ pub struct Failures {
 }
 
 impl Failures {
-    /// Returns the sum over all reasons.
     pub fn total(&self) -> u64 {
         self.by_reason().into_iter().map(|(_, count)| count).sum()
     }

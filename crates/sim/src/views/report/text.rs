@@ -1,4 +1,4 @@
-//! Writes the report as text.
+//! Formats a report for the terminal.
 
 use std::fmt;
 

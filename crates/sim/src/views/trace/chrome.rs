@@ -54,7 +54,6 @@ fn tid(lane: Lane) -> u32 {
     if let Lane::Client(client) = lane { client + 1 } else { 1 }
 }
 
-/// Converts nanoseconds to microseconds with decimals.
 fn us(ns: u64) -> f64 {
     ns as f64 / 1_000.0
 }

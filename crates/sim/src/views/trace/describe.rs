@@ -21,7 +21,6 @@ use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
 use crate::views::words::join;
 
-/// The maximum length of a text that comes from a `Debug` implementation.
 const DEBUG_CHARS_MAX: usize = 240;
 
 /// The kind of a message, the keys that it contains, and a description of its other contents.

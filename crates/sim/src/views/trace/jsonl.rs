@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::describe::request_name;
 use super::recording::{MessageOutcome, Recording, Step, StepKind};
 
-/// The JSON object for one step. Fields that do not apply are omitted.
+/// Fields that do not apply to a step are omitted.
 #[derive(Serialize)]
 struct Line<'a> {
     time_ns: u64,

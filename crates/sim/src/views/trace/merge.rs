@@ -24,13 +24,11 @@ use crate::simulator::workload::Truth;
 /// Selects the part of the run to include in the recording.
 #[derive(Clone, Debug, Default)]
 pub struct TraceFilter {
-    /// The start of the selected time, in nanoseconds.
     pub from_ns: u64,
-    /// The end of the selected time, in nanoseconds.
     pub until_ns: u64,
-    /// The selected keys. If the list is empty, all keys are selected.
+    /// An empty list selects all keys.
     pub keys: Vec<Key>,
-    /// The maximum number of steps. If there are more, the last ones are kept.
+    /// If there are more steps, the last ones are kept.
     pub steps_max: usize,
 }
 
@@ -69,7 +67,7 @@ pub struct TraceMerger {
 /// The combined recording, and information about its quality.
 #[derive(Debug)]
 pub struct MergedTrace {
-    /// The recording of all nodes, ordered by time.
+    /// The steps of all nodes, ordered by time.
     pub recording: Recording,
     /// The correction that was added to the times of each node, in nanoseconds.
     pub offsets_ns: Vec<u64>,
@@ -80,7 +78,7 @@ pub struct MergedTrace {
 }
 
 impl TraceMerger {
-    /// Creates a merger for these recorded nodes, which have names for the recording.
+    /// `nodes` lists the recorded nodes with their names, in the order of their lanes.
     pub fn new(nodes: &[(NodeId, String)], filter: TraceFilter) -> Self {
         Self {
             nodes: nodes.iter().map(|(node, _)| *node).zip(0..).collect(),
@@ -125,7 +123,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, text, ..Step::new(at_ns, Lane::Node(node), what) });
     }
 
-    /// Adds the start of a node. The time since its last known step counts as downtime.
+    /// Counts the time since the last known step of `node` as downtime.
     pub fn add_start(&mut self, at_ns: u64, node: NodeId, text: String) {
         let Some(node) = self.node_index(node) else { return };
         if let Some(last) = self.last_ns.insert(node, at_ns) {
@@ -147,13 +145,12 @@ impl TraceMerger {
         }
     }
 
-    /// Adds the current number of hints on a node.
     pub fn add_hints(&mut self, at_ns: u64, node: NodeId, hints: u32) {
         let Some(node) = self.node_index(node) else { return };
         self.hints.push((at_ns, node, hints));
     }
 
-    /// Adds an input that `node` received at `at_ns`, by its own clock.
+    /// `at_ns` is a time on the clock of `node`.
     pub fn add_input(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         let Some(node) = self.node_index(node) else { return };
         self.last_ns.insert(node, at_ns);
@@ -177,7 +174,7 @@ impl TraceMerger {
         }
     }
 
-    /// Adds an output that `node` returned at `at_ns`, by its own clock.
+    /// `at_ns` is a time on the clock of `node`.
     pub fn add_output(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         let Some(node) = self.node_index(node) else { return };
         match output {
@@ -222,7 +219,7 @@ impl TraceMerger {
         self.steps.push(Step { keys, request, text, held, ..step });
     }
 
-    /// Adds the request of a client. The time of sending is not known, so the time of arrival is used.
+    /// Uses the time of arrival, because the time at which the client sent the request is not known.
     fn add_request(&mut self, at: u64, node: u32, request: &ClientRequest) {
         if !self.is_shown(at, std::slice::from_ref(&request.key)) {
             return;

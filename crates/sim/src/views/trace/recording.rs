@@ -11,7 +11,7 @@ use strum::{IntoStaticStr, VariantArray};
 pub struct Recording {
     /// The number of nodes, including spare nodes.
     pub(crate) nodes: u32,
-    /// The names of the nodes. If it is empty, they are called n1, n2 and so on.
+    /// If this list is empty, the nodes are called n1, n2 and so on.
     pub(crate) names: Vec<String>,
     pub(crate) clients: u32,
     /// All steps, ordered by time.
@@ -23,7 +23,7 @@ pub struct Recording {
     pub(crate) samples: Vec<Sample>,
     /// The time at which all faults ended. `None`: the recording ends earlier.
     pub(crate) peace_ns: Option<u64>,
-    /// The start of the recorded time. It is 0, unless the recording contains only a part of the run.
+    /// This time is 0, unless the recording contains only a part of the run.
     pub(crate) begin_ns: u64,
     pub(crate) end_ns: u64,
 }
@@ -89,14 +89,13 @@ pub(crate) struct Step {
     pub message: Option<usize>,
     pub keys: Vec<Key>,
     pub request: Option<RequestId>,
-    /// A description. If it is empty, the text of the message applies.
+    /// If this text is empty, the text of the message applies.
     pub text: String,
     /// The counts after the step, if the step updated a record.
     pub held: Option<StoredCounts>,
 }
 
 impl Step {
-    /// Creates a step without any details.
     pub fn new(at_ns: u64, lane: Lane, what: StepKind) -> Self {
         let (message, keys, request, text, held) = (None, Vec::new(), None, String::new(), None);
         Self { at_ns, lane, what, message, keys, request, text, held }
@@ -181,7 +180,7 @@ pub(crate) enum MessageOutcome {
     Unheard(u64),
 }
 
-/// The purpose of a message. Reports can filter messages by it.
+/// Reports can filter messages by their purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, IntoStaticStr, VariantArray)]
 #[strum(serialize_all = "kebab-case")]
 pub(crate) enum MessagePurpose {
@@ -265,12 +264,11 @@ pub(crate) struct Attempt {
     pub outcome: String,
 }
 
-/// A fault, and the time for which it lasted.
 #[derive(Debug)]
 pub(crate) struct FaultTrace {
     pub text: String,
     pub at_ns: u64,
-    /// The end of the fault. It equals `at_ns` if the fault has no duration.
+    /// This time equals `at_ns` if the fault has no duration.
     pub until_ns: u64,
     /// The affected nodes, counted from 1.
     pub nodes: Vec<u32>,

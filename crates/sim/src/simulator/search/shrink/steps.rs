@@ -451,7 +451,6 @@ fn move_events_forward(search: &mut Search<'_>) {
     }
 }
 
-/// Returns the times of all faults and visits.
 fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
     scenario.fault.iter().map(Fault::at).chain(scenario.visit.iter().map(|visit| visit.at))
 }
@@ -488,7 +487,6 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     try_each(search, &[&|scenario| scenario.cluster.partitions = 8]);
 }
 
-/// Resets settings to their defaults.
 fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
     let settings: [&dyn Fn(&mut Scenario); 18] = [

@@ -11,9 +11,9 @@ pub enum Symptom {
     LostWrite,
     /// An oracle saw that a promise was broken during the run.
     Broken(Promise),
-    /// Replicas differ at the end of the run.
+    /// At the end of the run, the replicas of more keys differ than the scenario allows.
     Diverged,
-    /// Hints are left at the end of the run.
+    /// At least one hint was never delivered.
     HintsLeft,
     /// Work is pending at the end of the run.
     Unfinished,
@@ -52,7 +52,7 @@ impl Symptom {
         Self::all().into_iter().find(|symptom| symptom.is_in(report))
     }
 
-    /// Checks whether `report` shows this symptom.
+    /// Checks `report`. Lost writes and diverged keys count only above the scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && is_unexpected(report, "acknowledged writes lost"),

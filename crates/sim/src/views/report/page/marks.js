@@ -72,7 +72,7 @@ function drawChosen(pen, height) {
   });
 }
 
-// Returns the distance between a point and a line.
+// Measures to the nearest point between the two ends of the line.
 function distance(x, y, [x0, y0, x1, y1]) {
   const dx = x1 - x0, dy = y1 - y0;
   const along = Math.max(0, Math.min(1, ((x - x0) * dx + (y - y0) * dy) / (dx * dx + dy * dy || 1)));
