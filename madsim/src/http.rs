@@ -20,7 +20,7 @@ pub struct Client {
     open: Option<Connection>,
 }
 
-/// A response, whose body is text.
+/// The body is treated as text.
 #[derive(Debug)]
 pub struct Reply(Response<Bytes>);
 
@@ -50,7 +50,7 @@ impl Reply {
 }
 
 impl Client {
-    /// Creates a client of the node at `to`. It connects with the first request.
+    /// The client does not connect until the first request.
     pub fn new(to: SocketAddr) -> Self {
         Self { to, open: None }
     }

@@ -10,7 +10,7 @@ use crate::random::RandomSource;
 #[derive(Debug)]
 pub struct Plan {
     pub seed: u64,
-    /// The number of nodes. Each key has three homes.
+    /// Each key has three homes among these nodes.
     pub nodes: usize,
     pub clients: usize,
     pub carts: usize,
@@ -28,7 +28,7 @@ pub struct Fault {
     pub kind: Kind,
 }
 
-/// The effect of a fault. Nodes are numbered from 0.
+/// Nodes are numbered from 0.
 #[derive(Clone, Debug)]
 pub enum Kind {
     /// The process is killed, and started again.

@@ -22,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Outcome {
-    /// The digest of the run. It is the same for the same seed and the same code.
+    /// The same seed and the same code always give the same digest.
     pub digest: u64,
     pub acked: u64,
     pub packets: u64,

@@ -18,7 +18,7 @@ pub struct Trace {
 pub struct TraceContent {
     /// One line for each event, with its simulated time in microseconds.
     pub lines: Vec<String>,
-    /// The problems, in one sentence each.
+    /// Each problem is one sentence.
     pub problems: Vec<String>,
 }
 

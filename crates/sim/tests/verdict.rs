@@ -5,7 +5,6 @@ use cartwheel_sim::scenario::Span;
 use cartwheel_sim::shrink::{Symptom, shrink};
 use cartwheel_sim::{Scenario, replay, run, run_and_spell_out};
 
-/// Returns a scenario with three nodes.
 fn scenario(times: &str, tables: &str) -> Scenario {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");
     text.parse().unwrap_or_else(|error| panic!("{error}"))

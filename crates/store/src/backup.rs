@@ -36,7 +36,7 @@ pub struct Backup {
     pub bytes: u64,
 }
 
-/// The reason why a backup has failed. The incomplete copy has been removed.
+/// After each of these errors, the incomplete copy has been removed.
 #[derive(Debug, Error)]
 pub enum BackupError {
     #[error("{} is there already", path.display())]

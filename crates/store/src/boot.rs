@@ -34,7 +34,7 @@ impl BootFile {
         dir.join("boot")
     }
 
-    /// Reads the boot file in `dir`. It returns `None` if there is none.
+    /// Returns `None` if `dir` has no boot file.
     pub fn read(dir: &Path) -> Result<Option<Self>, OpenError> {
         let Some(file) = StateFile::read(&Self::path(dir))? else { return Ok(None) };
         let is_stopped = match file.text("stop")? {

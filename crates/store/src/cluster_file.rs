@@ -26,7 +26,7 @@ fn path(dir: &Path) -> PathBuf {
     dir.join("cluster")
 }
 
-/// Reads the cluster state from the data directory `dir`. `None`: there is none, or it is damaged.
+/// Returns `None` if the file is missing or damaged.
 pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
     let path = path(dir);
     let bytes = match fs::read(&path) {

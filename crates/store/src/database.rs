@@ -62,8 +62,7 @@ impl Keyspace {
     }
 }
 
-/// A running database: see the [module](self). Dropping it leaves the same state as a crash: everything that is not in
-/// the tables is in the journal.
+/// Dropping a database leaves the same state as a crash: everything that is not in the tables is in the journal.
 pub struct Database {
     shared: Arc<DatabaseState>,
     _upkeep: BackgroundThreads,
@@ -119,7 +118,7 @@ impl Builder {
 }
 
 impl Database {
-    /// Opens the database in the directory `path`. The caller must handle the damage in the report.
+    /// The caller must handle the damage in the report.
     pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
         let files = tables::Caches::default();
         let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;

@@ -37,7 +37,6 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// Creates the check for the disk of `dir`, without a reserve.
     pub fn new(dir: PathBuf) -> Self {
         let disk_bytes = AtomicU64::new(measure(&dir).map_or(u64::MAX, |disk| disk.total));
         Self { dir, reserve: AtomicU64::new(0), disk_bytes, shortage: Mutex::default() }
@@ -47,7 +46,6 @@ impl DiskSpace {
         self.reserve.store(bytes, Ordering::Relaxed);
     }
 
-    /// Returns the number of bytes to keep free.
     pub fn reserve(&self) -> u64 {
         self.reserve.load(Ordering::Relaxed)
     }
@@ -58,7 +56,7 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
-    /// Returns the size of the disk, or `u64::MAX` if the operating system does not report it.
+    /// Returns `u64::MAX` if the operating system does not report the size.
     pub fn disk_bytes(&self) -> u64 {
         self.disk_bytes.load(Ordering::Relaxed)
     }

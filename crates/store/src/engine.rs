@@ -69,7 +69,7 @@ pub struct Engine {
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
-    /// The hash trees. They are set as soon as the ring is known.
+    /// The trees are set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
     pub faults: Faults,
@@ -398,14 +398,13 @@ fn commits_in(snapshot: &Snapshot) -> Result<u64, EngineError> {
     Ok(commits.map_or(0, u64::from_be_bytes))
 }
 
-/// Returns the range of the disk keys of `partition`. This node need not be a home of it.
+/// This node need not be a home of `partition`.
 fn partition_range(partition: Partition, partitions: u32) -> KeyRange {
     let ((first, _), (_, last)) =
         (Leaf(0).tokens(partition, partitions), Leaf(u16::MAX).tokens(partition, partitions));
     token_range(first, last)
 }
 
-/// Returns the range of the disk keys with tokens from `first` to `last`.
 fn token_range(Token(first): Token, Token(last): Token) -> KeyRange {
     let bytes = |token: u64| token.to_be_bytes().to_vec();
     let end = last.checked_add(1).map_or(Bound::Unbounded, |end| Bound::Excluded(bytes(end)));

@@ -6,7 +6,7 @@ use thiserror::Error;
 use crate::database::EngineError;
 use crate::file_system::{is_disk_full, is_unreadable};
 
-/// The reason why a data directory was not opened. Its content has not changed.
+/// After each of these errors, the content of the data directory is unchanged.
 #[derive(Debug, Error)]
 pub enum OpenError {
     #[error("the {what} name {name:?} is empty, too long, or has control characters or outer spaces")]
@@ -86,8 +86,7 @@ fn is_disk_error(path: &Path, error: &io::Error) -> bool {
     }
 }
 
-/// The reason why a stop was not clean. Everything that was reported as synced is safe. The next start counts as one
-/// after a crash.
+/// Everything that was reported as synced is safe despite this error. The next start counts as one after a crash.
 #[derive(Debug, Error)]
 pub enum CloseError {
     #[error("the store had failed: what was not yet synced may be lost")]

@@ -138,12 +138,12 @@ impl StoreHandle {
         Some(StorageCompletion::Read { ticket: *ticket, result: Ok(self.engine.recent(key)?.siblings) })
     }
 
-    /// Queues a request. This function never blocks. The core limits the number of queued requests.
+    /// Never blocks. The core limits the number of queued requests.
     pub fn submit(&self, request: StorageRequest) {
         self.submit_all([request]);
     }
 
-    /// Queues requests. The committer gets all their updates at once, so that they can share one sync.
+    /// Gives the committer all updates at once, so that they can share one sync.
     pub fn submit_all(&self, requests: impl IntoIterator<Item = StorageRequest>) {
         // The queues are closed only when the handle is gone.
         let Some(queues) = &self.queues else { return };

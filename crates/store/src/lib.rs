@@ -16,7 +16,7 @@
 //! itself. [`StoreHandle::submit`] accepts requests and never blocks. [`StoreHandle::close`] stops the store cleanly.
 //! If the handle is dropped instead, the next start counts as one after a crash.
 //!
-//! # How the store keeps the contract of `cartwheel_core::storage`
+//! # The contract of `cartwheel_core::storage`
 //!
 //! 1. *Order*: One committer thread applies the updates in the order in which they were submitted. It commits a batch,
 //!    and so makes it visible to readers, before it hands out the completions.

@@ -7,14 +7,12 @@ use std::time::{Duration, Instant};
 
 use crate::error::OpenError;
 
-/// The file that is locked while a process has a data directory open.
 pub const LOCK_FILE: &str = "LOCK";
 
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Locks a data directory for this process. The lock is released when this value is dropped, or by the operating system
-/// after a crash.
+/// The lock is released when this value is dropped, or by the operating system after a crash.
 #[derive(Debug)]
 pub struct DirectoryLock {
     _file: File,

@@ -35,7 +35,6 @@ pub struct OpenedStore {
     pub number: u64,
     /// The first boot since which every stop was clean. After a crash, this is `number` itself.
     pub continuous_since: u64,
-    /// The totals of the hints that the store has for each home.
     pub hint_totals: Vec<(NodeId, HintTotal)>,
     /// The last cluster state that was saved. It is `None` on a new disk, and after a loss of data.
     pub cluster: Option<Cluster>,

@@ -32,7 +32,7 @@ pub fn execute_batch(
     completions(done);
 }
 
-/// Executes one request. If the engine is fenced, the request fails.
+/// If the engine is fenced, the request fails.
 pub fn execute(engine: &Engine, StorageRequest { ticket, op }: StorageRequest) -> StorageCompletion {
     match op {
         StorageOp::Read { key } => {

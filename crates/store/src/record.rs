@@ -28,7 +28,6 @@ pub enum Damage {
     Content(#[from] DecodeError),
 }
 
-/// Encodes `record` for the disk, with a checksum that includes `disk_key`.
 pub fn encode_with_checksum(disk_key: &[u8], record: &Record) -> Result<Vec<u8>, EncodeError> {
     let mut encoded = encode_record_after(&[FORMAT; HEADER_BYTES], record)?;
     let checksum = checksum(disk_key, &encoded[HEADER_BYTES..]);
@@ -36,7 +35,7 @@ pub fn encode_with_checksum(disk_key: &[u8], record: &Record) -> Result<Vec<u8>,
     Ok(encoded)
 }
 
-/// Checks and decodes the record that is stored under `disk_key`. Its values share the memory of `encoded`.
+/// The values of the result share the memory of `encoded`.
 pub fn decode_with_checksum(disk_key: &[u8], encoded: &Bytes) -> Result<Record, Damage> {
     let (header, payload) =
         encoded.split_first_chunk::<HEADER_BYTES>().ok_or(Damage::Short(encoded.len()))?;

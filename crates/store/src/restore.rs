@@ -1,5 +1,3 @@
-//! Restores a backup to a node's data directory.
-
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -18,7 +16,7 @@ use crate::open::Store;
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
 
-/// The reason why a restore has failed. The data directory contains nothing new.
+/// After each of these errors, the data directory contains nothing new.
 #[derive(Debug, Error)]
 pub enum RestoreError {
     #[error("{}: no backup: it has no identity", path.display())]

@@ -84,7 +84,7 @@ pub fn make_copy(dir: &Path, identity: &Identity) -> Result<(u64, u64), OpenErro
     })
 }
 
-/// Renames the damaged engine, and returns its new path.
+/// Returns the new path of the damaged engine.
 pub fn set_damaged_aside(dir: &Path) -> Result<PathBuf, OpenError> {
     let path = engine::directory(dir);
     let kept_as = set_aside(&path, "damaged").map_err(OpenError::io("rename", &path))?;

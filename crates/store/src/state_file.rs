@@ -25,7 +25,7 @@ pub struct StateFile {
 }
 
 impl StateFile {
-    /// Reads the file at `path`. It returns `None` if there is none.
+    /// Returns `None` if there is no file at `path`.
     pub fn read(path: &Path) -> Result<Option<Self>, OpenError> {
         let bytes = match fs::read(path) {
             Ok(bytes) => bytes,

@@ -66,7 +66,7 @@ impl Trees {
         state.missing.insert(partition);
     }
 
-    /// Returns the hashes of `nodes`. `None`: the tree of `partition` is incomplete, or the ring has no such partition.
+    /// Returns `None` if the tree of `partition` is incomplete, or if the ring has no such partition.
     pub fn hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Option<Vec<TreeHash>> {
         let state = lock(&self.state);
         let Tree { hashes, .. } =
@@ -102,7 +102,7 @@ impl Trees {
         tree.map(|tree| tree.hashes.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
     }
 
-    /// Marks the tree of `partition` as complete, after the builder has read the whole snapshot.
+    /// The builder calls this after it has read the whole snapshot.
     pub fn complete(&self, partition: Partition) {
         let mut state = lock(&self.state);
         if state.trees.contains_key(&partition) {

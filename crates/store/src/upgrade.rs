@@ -24,7 +24,7 @@ struct Upgrade {
 
 type Step = fn(&Upgrade) -> Result<(), OpenError>;
 
-/// The steps of an upgrade, in order. Each step is durable before the next one begins.
+/// Each step is durable before the next one begins.
 const STEPS: [Step; 5] = [
     Upgrade::make_new_engine,
     Upgrade::refuse_older_releases,
@@ -51,7 +51,7 @@ impl Upgrade {
         self.dir.join("engine.format-1")
     }
 
-    /// Handles an interrupted upgrade: completes it if the new engine is in its place, and undoes it otherwise.
+    /// Completes the upgrade if the new engine is in its place, and undoes it otherwise.
     fn handle_interrupted(&self) -> Result<(), OpenError> {
         match (self.old_engine().exists(), engine::exists(&self.dir)?) {
             (false, _) => Ok(()),
@@ -90,8 +90,7 @@ impl Upgrade {
         rename(&self.dir, &engine::new_directory(&self.dir), &engine::directory(&self.dir))
     }
 
-    /// Removes the old engine. A failure is only logged, because the remains do no harm, and the next start tries
-    /// again.
+    /// Only logs a failure, because the remains do no harm, and the next start tries again.
     fn remove_old_engine(&self) -> Result<(), OpenError> {
         let old_engine = self.old_engine();
         if let Err(error) = fs::remove_dir_all(&old_engine) {

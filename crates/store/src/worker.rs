@@ -25,7 +25,6 @@ pub enum Job {
     Scan(TreeBuilder, Receiver<StorageRequest>),
 }
 
-/// Tells whether a worker waits for new jobs when its queue is empty.
 #[derive(Clone, Copy)]
 enum IdlePolicy {
     Wait,
@@ -52,7 +51,6 @@ impl WorkerState {
         }
     }
 
-    /// Executes one step of the queued work.
     fn step(&mut self, when_idle: IdlePolicy) -> Step {
         let Self { engine, completions, job, .. } = self;
         let read = |requests: &Receiver<_>, when_idle| {
@@ -96,7 +94,7 @@ fn build_trees(builder: &mut TreeBuilder, engine: &Engine, completions: &Complet
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The worker has done something. There may be more to do.
+    /// There may be more to do.
     Done,
     /// Nothing was queued.
     Idle,

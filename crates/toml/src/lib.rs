@@ -7,17 +7,15 @@ use toml::de::{DeTable, DeValue};
 
 use self::source::{Source, ValueError};
 
-/// The reason why a text is not a valid file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mistake {
-    /// The text is not TOML. The line counts from 1.
+    /// Lines are counted from 1.
     Syntax { line: usize, message: String },
     /// A value does not have the expected type, or a key is missing or unknown. The path is, for example,
     /// `fault[1].crash.node`. It is empty if the whole file is wrong.
     Value { path: String, message: String },
 }
 
-/// Reads a value from the text of a TOML file.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);

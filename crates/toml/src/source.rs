@@ -16,7 +16,6 @@ use serde::forward_to_deserialize_any;
 use toml::Spanned;
 use toml::de::DeValue;
 
-/// The reason why a value cannot be read, and its place.
 #[derive(Debug)]
 pub struct ValueError {
     /// The keys and indexes that lead to the value, in reverse order: `.node`, `.crash`, `[1]`, `.fault`.

@@ -5,7 +5,7 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::CLUSTER_BYTES_MAX;
 use crate::schema::cluster as schema;
 
-/// Encodes the cluster state, for the disk and for peer messages.
+/// The disk and peer messages use the same encoding.
 ///
 /// # Errors
 ///

@@ -22,14 +22,12 @@ use crate::schema::version::Vector;
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 5;
 
-/// Encodes a context. The same context always has the same encoding.
+/// The same context always has the same encoding.
 pub fn encode_context(context: &Context) -> Bytes {
     let body = Vector::from(&context.0).encode_to_vec();
     [&[FORMAT][..], &checksum(&body).to_le_bytes(), &body].concat().into()
 }
 
-/// Decodes the result of [`encode_context`], and checks its checksum.
-///
 /// # Errors
 ///
 /// `bytes` is truncated, damaged, too long or in another format; or the context covers a write that cannot exist, because its

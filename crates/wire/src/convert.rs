@@ -22,7 +22,7 @@ use crate::schema::{self, BoundedList, FlatMessage, Halves12, Halves23, Halves34
 /// Converts a value of the core to the type `S` of a protobuf field, and back.
 trait Wire<S>: Sized {
     fn to_wire(&self) -> S;
-    /// Converts a field back, and checks it. Errors refer to the field as `name`.
+    /// Checks the field. Errors refer to the field as `name`.
     fn from_wire(wire: S, name: &'static str) -> Result<Self, DecodeError>;
 }
 
@@ -166,7 +166,7 @@ fn out_of_range(field: &'static str, got: impl TryInto<u64>) -> DecodeError {
     DecodeError::OutOfRange { field, got: got.try_into().unwrap_or(u64::MAX) }
 }
 
-/// Returns the code of `of`. The codes are the positions in `codes`, counted from 1. The order must never change.
+/// The codes are the positions in `codes`, counted from 1. The order must never change.
 fn to_code<T: PartialEq + Copy>(codes: &[T], of: T) -> u32 {
     codes.iter().zip(1..).find(|(known, _)| **known == of).map_or(0, |(_, code)| code)
 }
@@ -181,7 +181,7 @@ fn nodes(ids: Vec<u64>) -> Result<Vec<NodeId>, DecodeError> {
     Ok(ids.into_iter().map(NodeId).collect())
 }
 
-/// Splits a number into its high and its low half.
+/// Returns the high half first.
 fn to_halves(whole: u128) -> (u64, u64) {
     ((whole >> 64) as u64, whole as u64)
 }

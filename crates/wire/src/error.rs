@@ -18,7 +18,7 @@ pub enum DecodeError {
     /// A choice is empty, or has a variant that this version does not know. The sender is probably newer.
     #[error("unknown or empty choice of {choice}")]
     UnknownMessage { choice: &'static str },
-    /// This version does not know a code. The sender is probably newer.
+    /// The sender is probably a newer release.
     #[error("unknown {what} {code}")]
     UnknownCode { what: &'static str, code: u32 },
     #[error("{field} is out of range: {got}")]
@@ -36,7 +36,7 @@ pub enum DecodeError {
     ContextFormat { found: u8, known: u8 },
     #[error("a context of {len} bytes is cut short")]
     ContextShort { len: usize },
-    /// The checksum of the context is wrong: it was changed after it was encoded.
+    /// The context was changed after it was encoded.
     #[error("a context that fails its checksum")]
     ContextChecksum,
 }
@@ -45,7 +45,7 @@ pub fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), Dec
     if got <= max { Ok(()) } else { Err(DecodeError::TooMany { what, max }) }
 }
 
-/// The reason why a record was not encoded. It could not be decoded again.
+/// The record exceeds a limit, so it could not be decoded again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("too many {what}: {got}, the limit is {max}")]
 pub struct EncodeError {

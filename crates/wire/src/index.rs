@@ -12,7 +12,7 @@ use crate::error::DecodeError;
 use crate::key::{decode_parts, put_part};
 use crate::limits::{DISK_KEY_BYTES_MAX, TERM_BYTES_MAX};
 
-/// Encodes the entry of `key` in the index `field`. The entry for the existence of a key has an empty `field` and `term`.
+/// `field` names the index. The entry for the existence of a key has an empty `field` and `term`.
 pub fn encode_index_key(key: &Key, field: &[u8], term: &[u8]) -> Bytes {
     index_prefix(&[key.bucket_type(), key.bucket(), field, term, key.key()])
 }
@@ -26,8 +26,7 @@ pub fn index_prefix(parts: &[&[u8]]) -> Bytes {
     bytes.freeze()
 }
 
-/// Decodes the disk key of an index entry. The function returns its parts in this order: bucket type, bucket, index,
-/// term, key.
+/// Returns the parts in this order: bucket type, bucket, index, term, key.
 pub fn decode_index_key(bytes: &[u8]) -> Result<[Vec<u8>; 5], DecodeError> {
     decode_parts(bytes)
 }

@@ -54,7 +54,6 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
     }
 }
 
-/// Tells where the values of an input come from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Source {
     Store,
@@ -105,12 +104,12 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
     })
 }
 
-/// Decodes an input. Its values are slices of `bytes`.
+/// The values of the result are slices of `bytes`.
 pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
     input::Input::decode(bytes)?.try_into()
 }
 
-/// Encodes a node's settings, except for the planted bug ([`flaw`](Config::flaw)), which real nodes do not have.
+/// Leaves out the planted bug ([`flaw`](Config::flaw)), which real nodes do not have.
 pub fn encode_config(config: &Config) -> Vec<u8> {
     startup::Config::from(config).encode_to_vec()
 }
@@ -119,7 +118,6 @@ pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
     startup::Config::decode(bytes)?.try_into()
 }
 
-/// Encodes the data with which a node starts its core.
 pub fn encode_boot(boot: &Boot) -> Vec<u8> {
     startup::Boot::from(boot).encode_to_vec()
 }

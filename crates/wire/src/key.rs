@@ -22,7 +22,7 @@ pub fn key_fits(key: &Key) -> bool {
     check_parts([key.bucket_type(), key.bucket(), key.key()]).is_ok()
 }
 
-/// Encodes `key` as a disk key. If the key [fits](key_fits), the result has at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes.
+/// If the key [fits](key_fits), the result has at most 8 + 2 * [`KEY_BYTES_MAX`] + 6 bytes.
 pub fn encode_key(key: &Key) -> Bytes {
     let parts = [key.bucket_type(), key.bucket(), key.key()];
     let unescaped: usize = parts.iter().map(|part| part.len() + 2).sum();

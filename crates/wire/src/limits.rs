@@ -1,13 +1,11 @@
-//! Defines the limits for all lengths and counts. They apply both when writing and when reading, so that nothing is
-//! stored that could not be read again.
+//! All limits apply both when writing and when reading, so that nothing is stored that could not be read again.
 
-/// The maximum size of a peer message, in bytes. Peer frames do not need a larger limit.
+/// Peer frames do not need a larger limit.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// The maximum size of a record, in bytes. It is smaller than a message, so that every stored state fits into a message.
+/// A record is smaller than a message, so that every stored state fits into a message.
 pub const RECORD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
-/// The maximum size of a context, in bytes.
 pub const CONTEXT_BYTES_MAX: usize = 256 << 10;
 
 /// The maximum total size of the bucket type, the bucket and the key, in bytes. With escapes, and after the home of a hint,
@@ -18,11 +16,11 @@ pub const KEY_BYTES_MAX: usize = 32_000;
 /// longest key of the storage engine: see [`index_key_fits`](crate::index_key_fits).
 pub const TERM_BYTES_MAX: usize = 32_000;
 
-/// The maximum size of a key in the storage engine, in bytes.
+/// The storage engine cannot hold a longer key.
 pub const DISK_KEY_BYTES_MAX: usize = 65_535;
 
-/// The maximum number of concurrent versions of a key. It is larger than the limit of one coordinator, because all versions of
-/// coordinators that did not know of each other must fit into one record. Otherwise these records could never be merged.
+/// This is larger than the limit of one coordinator, because all versions of coordinators that did not know of each
+/// other must fit into one record. Otherwise these records could never be merged.
 pub const SIBLINGS_MAX: usize = 16 * cartwheel_core::version::SIBLINGS_MAX;
 
 /// The maximum number of actors in a causal past.
@@ -44,7 +42,6 @@ pub const DEFERRED_REMOVALS_MAX: usize = 64 * cartwheel_core::datatype::DEFERRED
 /// The maximum number of nodes in a list, for example the homes with a hint for a key, or the nodes that met a quorum.
 pub const NODES_MAX: usize = 4_096;
 
-/// The maximum size of the cluster state, in bytes.
 pub const CLUSTER_BYTES_MAX: usize = 4 << 20;
 
 /// The maximum number of members that a cluster has ever had, including former ones. The same limit applies to staged
@@ -55,7 +52,7 @@ pub const MEMBERS_MAX: usize = NODES_MAX;
 /// side can set properties, and after it all of them are kept.
 pub const BUCKETS_MAX: usize = 4 * cartwheel_core::membership::PROPS_BUCKETS_MAX;
 
-/// The maximum number of bucket types. It is larger than the limit of the core for the same reason as [`BUCKETS_MAX`].
+/// This limit for bucket types is larger than the limit of the core for the same reason as [`BUCKETS_MAX`].
 pub const TYPES_MAX: usize = 4 * cartwheel_core::membership::TYPES_MAX;
 
 /// The maximum number of entries that the cluster stores for the nodes without interpreting them. It is larger than the limit
@@ -68,7 +65,6 @@ pub const SWIM_BYTES_MAX: usize = 1_400;
 /// The maximum size of the name of a member or a zone, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
 
-/// The maximum size of a member's address, in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 1_024;
 
 /// The maximum number of stores that a member has ever had.
@@ -77,11 +73,10 @@ pub const STORES_MAX: usize = 1_024;
 /// The maximum number of known boots of one store with the same number. There is more than one only if the store was copied.
 pub const LIVES_MAX: usize = 1_024;
 
-/// The maximum number of partitions in a ring.
 pub const PARTITIONS_MAX: usize = 1 << 16;
 
 /// The maximum number of keys in one step of an exchange.
 pub const KEYS_PER_STEP_MAX: usize = 65_536;
 
-/// The maximum number of keys that are reported as different. These can be all keys of both sides.
+/// All keys of both sides can differ.
 pub const KEYS_DIFFERING_MAX: usize = 2 * KEYS_PER_STEP_MAX;

@@ -6,7 +6,7 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::schema::message::Envelope;
 
-/// Encodes a peer message. The caller adds the frame, with the length and the checksum.
+/// The caller adds the frame, with the length and the checksum.
 ///
 /// The receiver refuses messages that exceed [`MESSAGE_BYTES_MAX`]. Messages with stored states (see
 /// [`encode_record`](crate::encode_record)) never do, and neither do messages with client requests below this size.
@@ -20,7 +20,7 @@ pub fn put_message(out: &mut BytesMut, message: &Message) {
     _ = Envelope::from(message).encode(out);
 }
 
-/// Decodes a peer message. Its values are slices of `bytes`.
+/// The values of the result are slices of `bytes`.
 ///
 /// # Errors
 ///

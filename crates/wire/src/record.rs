@@ -11,7 +11,7 @@ use crate::limits::{
 };
 use crate::schema::version as schema;
 
-/// Encodes a disk record. The store adds the version and the checksum.
+/// The store adds the version and the checksum.
 ///
 /// # Errors
 ///
@@ -75,7 +75,7 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
     if got <= max { Ok(()) } else { Err(EncodeError { what, got, max }) }
 }
 
-/// Decodes a disk record. Its values are slices of `bytes`.
+/// The values of the result are slices of `bytes`.
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
     crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
     schema::Record::decode(bytes)?.try_into()

@@ -108,10 +108,9 @@ mod scalar {
 }
 
 schema! {
-    /// The content of a variant that has no data.
     message NoData {}
 
-    /// A key. The message does not contain its token, because the receiver computes it.
+    /// The message does not contain the token of the key, because the receiver computes it.
     message Key {
         /// If this is absent, the key has the default type.
         bucket_type: optional bytes = 1,

@@ -40,7 +40,7 @@ impl SplitMessage {
         Self { bytes: Vec::with_capacity(bytes), values: Vec::with_capacity(values), value_bytes: 0 }
     }
 
-    /// Returns the size in bytes, including the values.
+    /// Includes the large values that were left out.
     pub fn total_bytes(&self) -> usize {
         self.bytes.len() + self.value_bytes
     }

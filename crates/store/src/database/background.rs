@@ -36,7 +36,6 @@ const RUNS_MAX_WITHOUT_ROOM: usize = 20;
 const MEMORY_MAX: u64 = 128 << 20;
 /// `lsm-tree` merges tables with at most this many tables of the next level.
 const MERGED_TABLES_MAX: u64 = 50;
-/// A disk with fewer bytes is small.
 const SMALL_DISK_BYTES: u64 = 16 << 30;
 /// The minimum time between two attempts to free space by merging everything.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,7 +66,6 @@ impl Limits {
     }
 }
 
-/// The state of the background work.
 #[derive(Default)]
 pub struct Tasks {
     state: Mutex<State>,
@@ -201,7 +199,7 @@ impl DatabaseState {
         self.active().read().bytes as u64 > MEMORY_MAX
     }
 
-    /// Freezes the current generation if it has grown too large. The last batch must be synced.
+    /// The last batch must be synced.
     pub fn freeze_if_full(&self) -> Result<(), EngineError> {
         if lock(&self.tasks.state).has_failed {
             return Err(EngineError::Journal("tables cannot be written".into()));

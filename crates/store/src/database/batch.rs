@@ -62,7 +62,6 @@ impl Batch {
         self.changes.is_empty()
     }
 
-    /// Returns the encoded size of the batch.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

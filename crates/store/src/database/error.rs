@@ -8,7 +8,7 @@ use crate::file_system::{is_disk_full, is_unreadable};
 
 #[derive(Debug, Error)]
 pub enum EngineError {
-    /// The disk is full. Nothing has changed.
+    /// The failed operation has changed nothing.
     #[error("no room on the disk")]
     NoRoom,
     #[error(transparent)]

@@ -14,7 +14,7 @@ use crate::file_system::{is_disk_full, sync_directory};
 /// After a read error, the file is read in pieces of this size.
 const PIECE: u64 = 4096;
 
-/// The files in one directory. Files that have been written stay open.
+/// Keeps each file open once it has been written.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,

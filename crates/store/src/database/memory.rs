@@ -31,7 +31,7 @@ pub struct Maps {
     pub sequence: u64,
 }
 
-/// A key, ordered by its bytes.
+/// Sorts in the same order as the bytes of the key.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct MapKey {
     /// The first eight bytes as a number. It decides most comparisons, so that the map rarely has to read the whole

@@ -1,5 +1,4 @@
-//! Implements snapshots of the database. A snapshot contains only whole batches, and later writes, flushes and
-//! compactions do not change it.
+//! A snapshot contains only whole batches, and later writes, flushes and compactions do not change it.
 
 use std::iter::{self, Peekable};
 use std::ops::Bound;
@@ -50,7 +49,7 @@ impl Drop for SnapshotState {
 }
 
 impl Snapshot {
-    /// Takes a snapshot of `view`. Its first generation must be the one that receives new writes.
+    /// The first generation of `view` must be the one that receives new writes.
     pub fn of(view: &View, snapshots: &Arc<ActiveSnapshots>) -> Self {
         // This lock prevents that a batch is visible in part, and that a write drops a value which the snapshot needs.
         let active = view.generations[0].read();
@@ -90,7 +89,7 @@ impl Snapshot {
     }
 }
 
-/// The entries of a range. The iterator ends after an error.
+/// This iterator ends after an error.
 pub struct Entries {
     /// The generations and the tables, newest first. If several have the same key, the first one is valid.
     sources: Vec<Source>,

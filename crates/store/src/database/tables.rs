@@ -53,8 +53,7 @@ impl Default for Caches {
 }
 
 impl Caches {
-    /// Opens a tree. The function returns an error if a part of it is missing, so that it is not treated as an empty
-    /// tree.
+    /// Returns an error if a part of the tree is missing, so that it is not treated as an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
         check_version(path)?;
         // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that
@@ -211,7 +210,6 @@ fn latest(
     })
 }
 
-/// Determines which keys a new table can contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableSpan {
     /// A table ends when it is full.

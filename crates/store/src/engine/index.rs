@@ -34,10 +34,9 @@ const FORMAT: u8 = 1;
 /// The maximum number of entries that are scanned for a page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
 
-/// Determines which index entries a value has.
 #[derive(Clone, Copy, Debug)]
 pub struct Indexing {
-    /// The version of the indexer. If another version built the existing index, the store builds it again.
+    /// If another version of the indexer built the existing index, the store builds it again.
     pub version: u32,
     pub indexer: Indexer,
 }
@@ -199,7 +198,7 @@ impl Engine {
         Ok(page.finish())
     }
 
-    /// Lists buckets. In each bucket, this reads keys only until it finds one that the scan covers.
+    /// Reads the keys of each bucket only until it finds one that the scan covers.
     fn scan_buckets(
         &self,
         snapshot: &Snapshot,

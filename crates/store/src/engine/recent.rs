@@ -13,7 +13,7 @@ use quick_cache::unsync::Cache;
 use super::RecordChange;
 use crate::sync::lock;
 
-/// The approximate size of the cache.
+/// This limit is compared with estimated sizes, so it is approximate.
 const BYTES_MAX: u64 = 48 << 20;
 /// The approximate size of a record without its versions: its key, and its entry in the cache.
 const RECORD_BYTES: u64 = 512;

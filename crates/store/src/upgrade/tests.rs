@@ -23,7 +23,7 @@ fn content(database: &Database) -> Content {
     KEYSPACES.into_iter().map(|keyspace| (keyspace.name(), entries(keyspace))).collect()
 }
 
-/// Creates a fjall database with tables and a journal. The function returns its content.
+/// Leaves data both in the tables and in the journal.
 fn create_fjall_database(path: &Path) -> Content {
     let db = fjall::Database::builder(path).open().expect("a new database");
     let keyspaces: BTreeMap<&str, fjall::Keyspace> = KEYSPACES

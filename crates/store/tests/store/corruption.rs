@@ -1,4 +1,4 @@
-//! Tests damaged records. The store must detect the damage, and must not overwrite the record.
+//! The store must detect a damaged record, and must not overwrite it.
 
 use std::path::Path;
 

@@ -23,7 +23,7 @@ const POWER_CUTS_PER_DIRECTORY: usize = 6;
 /// The number of times that the program is killed and started again before the power fails.
 const KILLS_PER_RECORDING: usize = 2;
 
-/// A generator of random numbers: `SplitMix64`.
+/// Implements `SplitMix64`.
 struct RandomSource(u64);
 
 impl RandomSource {

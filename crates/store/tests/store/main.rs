@@ -1,4 +1,4 @@
-//! Tests the store, and uses it in the same way as the driver of a node.
+//! These tests use the store in the same way as the driver of a node.
 
 mod boots;
 mod corruption;

@@ -9,7 +9,6 @@ use tempfile::TempDir;
 
 use crate::support::{PARTITIONS, key, open, put, start, values, without_holds};
 
-/// A store whose workers only run when the test calls them.
 struct SteppedStore {
     handle: StoreHandle,
     workers: Vec<Worker>,
@@ -35,7 +34,7 @@ impl SteppedStore {
         self.handle.submit(StorageRequest { ticket: Ticket(ticket), op });
     }
 
-    /// Runs one step of each worker. It returns true if any of them did something.
+    /// Returns true if any worker did something.
     fn step(&self) -> bool {
         self.workers.iter().map(Worker::step).filter(|step| *step == Step::Done).count() > 0
     }

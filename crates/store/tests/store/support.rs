@@ -17,7 +17,6 @@ use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 /// A working store needs far less time than this.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The number of partitions in the ring.
 pub const PARTITIONS: u32 = 8;
 
 pub fn identity() -> Identity {

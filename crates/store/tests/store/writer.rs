@@ -22,17 +22,14 @@ use crate::support::{TestStore, delete, identity, key, put, values};
 const DIRECTORY: &str = "CARTWHEEL_STORE_WRITER";
 const LAST: &str = "CARTWHEEL_STORE_WRITER_LAST";
 const TEST: &str = "writer::writes_until_it_is_killed";
-/// The prefix of the boot number in the program's output. The test harness writes to the same output.
+/// The program begins its reports with these prefixes, because the test harness writes to the same output.
 const BOOT: &str = "boot ";
-/// The prefix of the store id.
 const STORE: &str = "store ";
-/// The prefix of a synced ticket.
 const SYNCED: &str = "synced ";
 /// The prefix of the ticket of an update that the store has refused, for example because its disk was full.
 const REFUSED: &str = "refused ";
 /// The prefix of the count of a cluster state that was saved.
 const KEPT: &str = "kept ";
-/// The number of writes in flight.
 const IN_FLIGHT: u64 = 40;
 /// The limit for the memory of new writes. It is small, so that there are flushes and merges.
 const MEMORY_MAX: u64 = 64 << 10;
@@ -48,7 +45,7 @@ pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
     command
 }
 
-/// Runs the program that writes. Without the environment variable, it does nothing.
+/// Does nothing unless the environment variable is set.
 #[test]
 fn writes_until_it_is_killed() {
     if let Some(dir) = std::env::var_os(DIRECTORY) {
@@ -60,9 +57,8 @@ fn writes_until_it_is_killed() {
 /// Everything that the program has reported.
 #[derive(Clone, Debug, Default)]
 pub struct Promises {
-    /// The number of the current boot.
     boot: u64,
-    /// The store id, as soon as it was reported.
+    /// `None`: the program has not reported its store id yet.
     store: Option<u64>,
     /// The last synced ticket of each boot.
     through: BTreeMap<u64, u64>,
@@ -77,7 +73,6 @@ impl Promises {
         self.boot = 0;
     }
 
-    /// Processes a line of the program's output.
     pub fn read_line(&mut self, line: &str) {
         let number = |prefix| line.strip_prefix(prefix).and_then(|number: &str| number.parse().ok());
         if let Some(through) = number(SYNCED) {

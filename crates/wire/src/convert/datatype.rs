@@ -1,5 +1,3 @@
-//! Converts data types, and the operations on them.
-
 mod op;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,3 @@
-//! Converts the inputs of a node.
-
 mod storage;
 
 use cartwheel_core::datatype::Mutation;

@@ -1,5 +1,3 @@
-//! Converts the data that a node gets when it starts.
-
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Contact, Share};
 use cartwheel_core::replica::HintTotal;

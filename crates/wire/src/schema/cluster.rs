@@ -4,7 +4,7 @@ use cartwheel_core::membership::OTHERS_MAX;
 use crate::limits::{BUCKETS_MAX, MEMBERS_MAX, METADATA_MAX, STORES_MAX, TYPES_MAX};
 
 schema! {
-    /// The cluster state. Nodes gossip it, and store it on their disks.
+    /// Nodes gossip this state, and store it on their disks.
     message Cluster {
         members: Option<BoundedList<Member, MEMBERS_MAX>> = 1,
         ring: Option<Ring> = 2,
@@ -20,7 +20,6 @@ schema! {
         metadata: Option<BoundedList<Entry, METADATA_MAX>> = 9,
     }
 
-    /// A bucket type.
     message WrittenType {
         /// The field for the name of the bucket contains the name of the type.
         props: Option<WrittenProps> = 1,

@@ -53,7 +53,6 @@ schema! {
 
     message EntryPage { entries: Option<BoundedList<Entry, ENTRIES_PER_PAGE_MAX>> = 1, next: Option<Entry> = 2 }
 
-    /// A client's request for a listing.
     message Request {
         call: uint64 = 1,
         op: oneof Op { Begin(Box<Listing>) = 2, Next(NoData) = 3, Cancel(NoData) = 4 },

@@ -5,7 +5,7 @@ use super::version::{Dot, Siblings, Vector};
 use super::{Halves23, Key, NoData};
 
 schema! {
-    /// An input of a node. The lists have no limits, so decode this only from a trusted file.
+    /// The lists have no limits, so decode this message only from a trusted file.
     message Input {
         kind: oneof InputKind {
             Client(ClientRequest) = 1,

@@ -1,7 +1,7 @@
 use super::cluster::{Ring, Share};
 
 schema! {
-    /// The settings of a node. Durations are in nanoseconds.
+    /// Durations are in nanoseconds.
     message Config {
         node: fixed64 = 1,
         name: string = 2,

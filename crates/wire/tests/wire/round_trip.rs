@@ -1,4 +1,4 @@
-//! Tests that decoding returns exactly what was encoded.
+//! Decoding must return exactly what was encoded.
 
 use bytes::Bytes;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};

@@ -24,7 +24,6 @@ impl Node {
 
 const ROOT: Node = Node { number: 0, is_folder: true };
 
-/// A change to a file or a directory.
 #[derive(Clone, Debug)]
 pub enum Change {
     Write {
@@ -42,7 +41,7 @@ pub enum Change {
         name: String,
         node: Option<Node>,
     },
-    /// An atomic renaming of `node`.
+    /// This change is atomic.
     Rename {
         from: (Node, String),
         to: (Node, String),
@@ -51,7 +50,6 @@ pub enum Change {
 }
 
 impl Change {
-    /// Returns true if a sync of `synced` makes this change durable.
     pub fn is_synced_by(&self, synced: Node) -> bool {
         match self {
             Self::Write { file, .. } | Self::Resize { file, .. } => *file == synced,
@@ -61,7 +59,6 @@ impl Change {
     }
 }
 
-/// The contents of files, and the entries of directories.
 #[derive(Clone, Debug, Default)]
 pub struct Disk {
     contents: BTreeMap<Node, Vec<u8>>,

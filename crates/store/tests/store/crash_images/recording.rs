@@ -238,7 +238,7 @@ impl Reader {
         self.events.push(Event::Changed(change));
     }
 
-    /// Returns `path` relative to the recorded directory, or `None` if it is outside.
+    /// Returns `None` if `path` is outside the recorded directory.
     fn relative_path(&self, path: &Path) -> Option<PathBuf> {
         path.strip_prefix(&self.dir).ok().map(Path::to_owned)
     }
@@ -294,7 +294,7 @@ impl Reader {
     }
 }
 
-/// Parses an open file in the form `5</its/path>`. The function returns its number and its path.
+/// Splits an argument in the form `5</its/path>` into the number and the path.
 fn parse_open_file(argument: &str) -> Option<(String, PathBuf)> {
     let (descriptor, path) = argument.strip_suffix('>')?.split_once('<')?;
     Some((descriptor.to_owned(), PathBuf::from(text(path))))
