@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::entry::Values;
 use crate::redact::redact_output;
 
-/// Calculates digests of outputs, and keeps its buffer between the calls.
+/// Keeps its buffer from one digest to the next.
 #[derive(Debug, Default)]
 pub struct OutputDigest {
     bytes: CanonicalBytes,

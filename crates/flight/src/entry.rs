@@ -21,7 +21,6 @@ pub enum Values {
     Hashes,
 }
 
-/// The node and the boot that a recording belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Origin {
     pub cluster: String,
@@ -59,7 +58,7 @@ pub struct Head {
     pub first: u64,
     /// The times in the segment are relative to this time.
     pub since: Now,
-    /// The start of the boot. Only the first segment of a boot contains it.
+    /// Only the first segment of a boot contains the start.
     pub birth: Option<BootStart>,
 }
 
@@ -271,7 +270,7 @@ fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)).cast_unsigned()
 }
 
-/// Decodes the content of a frame. It returns the number of the first input, and all entries.
+/// Returns the number of the first input in a frame, and all entries.
 pub fn decode_entries(since: Now, mut plain: Bytes) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
     let first = prost::encoding::decode_varint(&mut plain)?;
     let mut last = since;

@@ -27,7 +27,7 @@ pub fn frame(plain: &[u8]) -> Vec<u8> {
     FrameEncoder::default().frame(plain).to_vec()
 }
 
-/// Makes frames in one buffer. It spends little time on values that cannot be compressed, such as images.
+/// Reuses one buffer, and spends little time on values that cannot be compressed, such as images.
 #[derive(Debug, Default)]
 pub(crate) struct FrameEncoder {
     buffer: Vec<u8>,
@@ -76,12 +76,11 @@ fn write_literals(plain: &[u8], block: &mut [u8]) -> usize {
     2 + full + plain.len()
 }
 
-/// Returns the checksum of a payload and its length. It includes the length, so that a damaged length is detected too.
+/// Includes the length, so that a damaged length is detected too.
 fn checksum(len: [u8; 4], payload: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&len), payload)
 }
 
-/// The result of reading a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FrameOutcome {
     /// A valid frame: its content, and the number of bytes that it takes.

@@ -12,7 +12,6 @@ use crate::entry::{Head, RecordedInput, decode_entries};
 use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, PAYLOAD_BYTES_MAX};
 use crate::repeated_values::ReadValues;
 
-/// The reason why a segment cannot be read at all.
 #[derive(Debug, thiserror::Error)]
 pub enum SegmentError {
     #[error("{}: cannot be read: {error}", path.display())]
@@ -56,7 +55,6 @@ impl Segment {
         Self::of(path, bytes.into())
     }
 
-    /// Reads the segment in `bytes`, which are the content of the file at `path`.
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let (head, at) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
@@ -105,7 +103,7 @@ impl Iterator for Segment {
     }
 }
 
-/// Decodes the head at the beginning of a file. The function returns it with the position after it.
+/// Also returns the position after the head.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
     let frames = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1));

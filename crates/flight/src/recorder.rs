@@ -35,7 +35,7 @@ pub struct Limits {
     pub free_min: u64,
 }
 
-/// Counters and gauges since the start of the recorder. The node and the recorder's thread share them.
+/// The node and the recorder's thread share these numbers. Counting begins at the start of the recorder.
 #[derive(Debug, Default)]
 pub struct Gauges {
     /// The number of inputs that were written to segments.
@@ -102,7 +102,7 @@ impl Recorder {
         }
     }
 
-    /// Records the outputs that followed the last input, and the time at which the node wants to be called next.
+    /// `outputs` followed the last input. `next` is the time at which the node wants to be called next.
     pub fn record_outputs(&mut self, outputs: &[Output], next: Option<Instant>) {
         self.batch.add_digest(self.digest.of(outputs, next, self.values));
     }
@@ -136,7 +136,6 @@ impl Recorder {
         }
     }
 
-    /// Changes the number of bytes that must stay free on the disk.
     pub fn keep_free(&self, bytes: u64) {
         self.gauges.free_min.store(bytes, Ordering::Relaxed);
     }

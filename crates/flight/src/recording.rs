@@ -17,7 +17,7 @@ const DEPTH_MAX: usize = 4;
 #[derive(Clone, Debug)]
 pub struct BootRecording {
     pub origin: Origin,
-    /// The start of the boot. `None`: it has been deleted, and the boot cannot be executed again.
+    /// `None`: the start has been deleted, and the boot cannot be executed again.
     pub birth: Option<BootStart>,
     /// The time at which the remaining recording begins.
     pub since: Now,

@@ -1,4 +1,4 @@
-//! Redacts values: replaces each value with bytes of the same length that are made of its hash.
+//! Replaces each value with bytes of the same length that are made of its hash.
 //!
 //! The core never reads the content of a value. It only counts the bytes, and distinguishes versions by their dots. So
 //! a node with redacted inputs returns exactly the same outputs as one with the original inputs, except that the values
@@ -16,7 +16,7 @@ use cartwheel_core::version::{Siblings, Value, Version};
 use cartwheel_core::{ClientOp, ClientReply, Input, Key, Output};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Redacts a value: returns its xxh3-128, repeated up to the length of the value.
+/// Returns the xxh3-128 of the value, repeated up to the length of the value.
 pub fn redact(value: &[u8]) -> Bytes {
     repeat_hash(xxh3_128(value), value.len()).collect()
 }
@@ -119,8 +119,8 @@ fn redact_value(value: &Value) -> Value {
     }
 }
 
-/// Redacts an element of a data type. Different elements must stay different, because a set would otherwise count fewer
-/// bytes. So elements that are so short that their hash would hide nothing stay as they are.
+/// Different elements of a data type must stay different, because a set would otherwise count fewer bytes.
+/// So elements that are so short that their hash would hide nothing stay as they are.
 fn redact_element(element: &Bytes) -> Bytes {
     const HIDES_NOTHING_BYTES: usize = 4;
     if element.len() <= HIDES_NOTHING_BYTES { element.clone() } else { redact(element) }

@@ -21,7 +21,7 @@ const VALUES_BYTES_MAX: usize = 64 << 20;
 /// The maximum number of stored values whose hashes the writer remembers.
 const STORED_VALUES_MAX: usize = 100_000;
 
-/// Uses the first bytes of a hash as its hash.
+/// The keys are hashes already, so their first bytes suffice.
 #[derive(Clone, Copy, Debug, Default)]
 struct PrefixHasher(u64);
 
@@ -35,7 +35,6 @@ impl Hasher for PrefixHasher {
     }
 }
 
-/// The values that a segment contains, for its writer.
 #[derive(Debug, Default)]
 pub struct WrittenValues {
     hashes: HashSet<u128, BuildHasherDefault<PrefixHasher>>,
@@ -97,7 +96,6 @@ impl WrittenValues {
     }
 }
 
-/// The values of a segment, for its reader.
 #[derive(Debug, Default)]
 pub(crate) struct ReadValues {
     values: HashMap<u128, Bytes>,

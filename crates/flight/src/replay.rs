@@ -17,9 +17,9 @@ use crate::recording::BootRecording;
 #[derive(Clone, Copy, Debug)]
 pub struct ReplayStep<'a> {
     pub now: Now,
-    /// The input. `None`: the boot has just started.
+    /// `None`: the boot has just started.
     pub input: Option<&'a Input>,
-    /// The outputs of the node. There are none if the input is only read, and not executed.
+    /// The list is empty if the input is only read, and not executed.
     pub outputs: &'a [Output],
     /// The node after the input. `None`: the input is only read, and not executed.
     pub node: Option<&'a Node>,

@@ -8,8 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::recorder::Limits;
 
-/// The maximum number of segments, however small they are. A node that starts again and again leaves a segment each
-/// time.
+/// This limit applies however small the segments are. A node that starts again and again leaves a segment each time.
 const SEGMENTS_MAX: usize = 10_000;
 
 /// Returns the default limit for the size of the recordings in `dir`: one GiB, or a sixteenth of a smaller disk.
@@ -24,7 +23,7 @@ pub(crate) fn file_name(number: u64) -> String {
     format!("{number:06}.rec")
 }
 
-/// Returns the number of the segment at `path`. `None`: the file name is not that of a segment.
+/// `None`: the file name is not that of a segment.
 pub(crate) fn number_of(path: &Path) -> Option<u64> {
     path.file_name()?.to_str()?.strip_suffix(".rec")?.parse().ok()
 }

@@ -15,7 +15,7 @@ use crate::ring::Ring;
 
 /// The approximate number of segments in a directory. The oldest one is deleted for a new one.
 const SEGMENTS: u64 = 16;
-/// The maximum size of a segment, in bytes. A segment is read in one piece.
+/// A segment is read in one piece.
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
 
 #[derive(Debug)]
@@ -79,8 +79,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a batch of inputs as a frame. If inputs before it were dropped, a new segment begins, whose head contains
-    /// the number of its first input.
+    /// If inputs before the batch were dropped, a new segment begins. Its head has the number of its first input.
     fn write_frame(&mut self, mut batch: Entries) -> io::Result<()> {
         self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));

@@ -17,7 +17,7 @@ use tokio::net::TcpStream;
 
 pub use versions::{Version, versions};
 
-/// A connection to a node. It can send several requests, one after the other.
+/// Can send several requests to a node, one after the other.
 pub struct Connection(SendRequest<Full<Bytes>>);
 
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +56,7 @@ impl Connection {
     }
 }
 
-/// Sends a GET request on a new connection, and returns the response.
+/// Opens a new connection for the request.
 pub async fn get(node: SocketAddr, path: &str, body_bytes_max: usize) -> io::Result<Response<Bytes>> {
     let request = Request::get(path).header(HOST, node.to_string()).body(Bytes::new());
     let request = request.map_err(io::Error::other)?;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderName, HeaderValue, Response};
 
-/// A version of a key. In a multipart response, each version has header fields of its own.
+/// In a multipart response, each version has header fields of its own.
 #[derive(Debug)]
 pub struct Version {
     pub headers: HeaderMap,
@@ -21,7 +21,7 @@ pub fn versions(response: &Response<Bytes>) -> Result<Vec<Version>, String> {
     }
 }
 
-/// Splits a multipart body into its versions. Values are binary, so this works on bytes.
+/// Works on the bytes of the multipart body, because values are binary.
 fn parts(headers: &HeaderMap, body: &Bytes) -> Result<Vec<Version>, String> {
     let content_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let boundary = content_type

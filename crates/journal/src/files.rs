@@ -20,18 +20,17 @@ pub trait Files {
     /// Returns the names of all files, in any order.
     fn list(&self) -> Result<Vec<String>, FileError>;
 
-    /// Reads a range of a file. The result is shorter if the file ends earlier. It contains zeros for data that the disk cannot read.
+    /// The result is shorter if the file ends earlier. It contains zeros for data that the disk cannot read.
     fn read(&self, name: &str, bytes: Range<u64>) -> Result<Vec<u8>, FileError>;
 
-    /// Writes `bytes` at the offset `at`. The function creates the file if it does not exist, and fills a gap before
-    /// `at` with zeros.
+    /// Creates the file if it does not exist, and fills a gap before the offset `at` with zeros.
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError>;
 
     /// Makes the content and the size of a file durable. After an error, any part of the file may be missing on the disk, and another sync
     /// may succeed without writing anything. So the journal never uses the file again.
     fn sync(&mut self, name: &str) -> Result<(), FileError>;
 
-    /// Renames a file, and replaces the one that has the new name.
+    /// Replaces any file that has the new name.
     fn rename(&mut self, from: &str, to: &str) -> Result<(), FileError>;
 
     fn remove(&mut self, name: &str) -> Result<(), FileError>;

@@ -34,7 +34,7 @@ pub struct SegmentHeader {
 }
 
 impl SegmentHeader {
-    /// Encodes the header as a page. Each segment begins with two such pages.
+    /// Each segment begins with two such pages.
     pub fn page(&self) -> [u8; PAGE_BYTES] {
         let mut page = [0; PAGE_BYTES];
         page[..8].copy_from_slice(MAGIC);
@@ -47,8 +47,7 @@ impl SegmentHeader {
         page
     }
 
-    /// Reads the header from the first bytes of a segment. If both copies are valid, the second one counts, because it
-    /// is newer.
+    /// `bytes` are the first bytes of a segment. If both copies are valid, the second one counts, because it is newer.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         bytes.chunks(PAGE_BYTES).take(2).filter_map(Self::read_page).next_back()
     }

@@ -57,7 +57,6 @@ enum State {
     Failed,
 }
 
-/// Tells what a new segment contains at first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,
@@ -237,7 +236,7 @@ impl<F: Files> Journal<F> {
         &self.files
     }
 
-    /// Returns the files, so that a simulator can make the disk fail while the journal is in use.
+    /// Lets a simulator make the disk fail while the journal is in use.
     pub fn files_mut(&mut self) -> &mut F {
         &mut self.files
     }
@@ -248,7 +247,6 @@ impl<F: Files> Journal<F> {
         self.start_segment(SegmentStart::Frame(sequence)).inspect_err(|_| self.state = State::Failed)
     }
 
-    /// Starts a new segment, and makes it the current one.
     fn start_segment(&mut self, start: SegmentStart) -> Result<(), FileError> {
         let (first, has_frame) = match start {
             SegmentStart::Empty | SegmentStart::LossesKnown => (self.next, false),

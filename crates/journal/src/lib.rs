@@ -15,7 +15,7 @@
 //! A segment has two pages with the same header (`SegmentHeader`), followed by frames, one for each batch. Each frame begins on a new page,
 //! so a torn write of the next frame cannot damage it. All numbers are little-endian.
 //!
-//! # How the journal distinguishes damage from a torn write
+//! # The difference between damage and a torn write
 //!
 //! After a power cut, the last batch may be incomplete. The journal drops it, because nobody was told that it is durable. In contrast, a
 //! batch that was synced and cannot be read any more is a loss, and the store must know about it ([`DamageReport`]). These rules
@@ -33,7 +33,7 @@
 //! One case remains: the very last batch is damaged after it was synced, but before its seal has reached the disk. The journal reports this
 //! as a torn write ([`DamageReport::torn`]). Only other nodes that remember the batch can detect the loss.
 //!
-//! # How the journal ignores bytes that are not valid batches
+//! # Bytes that the journal does not accept as batches
 //!
 //! - A segment voids all batches in earlier segments from its own first sequence number on. These are the remains of a failed write or
 //!   sync.

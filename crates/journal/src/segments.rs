@@ -33,7 +33,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Reads the range from the file. It returns `None` if the file is missing or damaged.
+    /// Returns `None` if the file is missing or damaged.
     pub fn read(files: &impl Files) -> Result<Option<Self>, FileError> {
         if !files.list()?.iter().any(|name| name == NAME) {
             return Ok(None);

@@ -25,7 +25,7 @@ const SECTOR: usize = 512;
 /// Identifies the content of a file, regardless of its name.
 type FileId = u64;
 
-/// The name of a file. States and changes share it.
+/// States and changes share the names of files.
 type Name = Arc<str>;
 
 #[derive(Clone, Debug, Default)]
@@ -50,7 +50,7 @@ pub struct Directory {
     visible: State,
     /// The content that is certainly on the disk.
     synced: State,
-    /// The unsynced changes, in the order in which they were made.
+    /// The oldest change comes first.
     unsynced: Vec<Change>,
     /// Changes that a sync has reported as durable although they are not, in the order of these syncs.
     falsely_synced: Vec<Change>,
@@ -58,13 +58,12 @@ pub struct Directory {
     next_file: FileId,
     /// The number of operations until the power fails.
     operations_left: Option<u64>,
-    /// The number of syncs until one fails.
     syncs_until_failure: Option<u64>,
     bytes_max: Option<usize>,
 }
 
 impl State {
-    /// Applies the change. A change to a name that does not exist has no effect.
+    /// A change to a name that does not exist has no effect.
     fn apply(&mut self, change: &Change) {
         match change {
             Change::Write { file, at, bytes } => self.contents.entry(*file).or_default().write(*at, bytes),
@@ -81,7 +80,7 @@ impl State {
         }
     }
 
-    /// Gives `name` to `file`. If another file had this name, its content is deleted.
+    /// If another file had this name, its content is deleted.
     fn assign_name(&mut self, name: &Name, file: FileId) {
         let replaced = self.remove_name(name);
         self.names.push((Arc::clone(name), file));
@@ -99,7 +98,7 @@ impl State {
 }
 
 impl Directory {
-    /// Lets the power fail after `count` further operations. All operations after that fail and do nothing.
+    /// After `count` further operations, all operations fail and do nothing.
     pub fn cut_power_after(&mut self, count: u64) {
         self.operations_left = Some(count);
     }
@@ -176,7 +175,6 @@ impl Directory {
         Ok(())
     }
 
-    /// Syncs the unsynced changes for which `is_covered` returns true.
     fn make_durable(&mut self, is_covered: impl Fn(&Change) -> bool) {
         let covered = self.unsynced.extract_if(.., |change| is_covered(change));
         if self.ignores_syncs {

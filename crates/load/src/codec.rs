@@ -9,7 +9,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::target::Protocol;
 
-/// The maximum size of a response. The generator refuses longer ones.
+/// The generator refuses longer responses.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub(crate) struct Codec {
     pub protocol: Protocol,
     pub bucket: String,
     pub bucket_type: Option<String>,
-    /// The `Host` field of HTTP requests.
+    /// HTTP requests send this in their `Host` field.
     pub host: String,
     /// The node abandons a request after this time.
     pub timeout: Duration,

@@ -1,5 +1,3 @@
-//! Implements a connection to a node, with its send and receive buffers and its unanswered requests.
-
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::SocketAddr;
@@ -19,7 +17,7 @@ pub(crate) struct SentRequest {
     pub at: Duration,
 }
 
-/// A connection to a node. The node answers requests in the order in which it received them.
+/// The node answers requests in the order in which it received them.
 pub(crate) struct Connection {
     stream: TcpStream,
     is_open: bool,
@@ -29,7 +27,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Begins to connect. The connection is established when [`finish_connect`](Self::finish_connect) returns `true`.
+    /// The connection is established only when [`finish_connect`](Self::finish_connect) returns `true`.
     pub fn connect(address: SocketAddr, registry: &Registry, token: Token) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         registry.register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;

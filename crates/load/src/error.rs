@@ -1,11 +1,9 @@
-//! Defines the errors that prevent a result.
-
 use std::collections::BTreeMap;
 use std::io;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// No node has answered the first ping. The list contains the reason for each node.
+    /// The list says for each node why the first ping has failed.
     #[error("no node answers: {}", .0.join("; "))]
     NoNodeAnswers(Vec<String>),
     #[error("no record could be loaded: {}", format_errors(errors))]

@@ -152,7 +152,7 @@ impl Panel {
         Ok(())
     }
 
-    /// Draws a line. It has a gap where a point is `None`.
+    /// The line has a gap where a point is `None`.
     fn draw_line(
         &self,
         f: &mut fmt::Formatter<'_>,

@@ -1,4 +1,4 @@
-//! Defines operations and their requests. Some operations read a record before they write it.
+//! An operation can need several requests: some operations read a record before they write it.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::records::Records;
 use crate::values::Values;
 use crate::workload::{Kind, Workload};
 
-/// The maximum number of keys in a scan. YCSB uses the same.
+/// YCSB limits a scan to the same number of keys.
 const SCAN_MAX: u32 = 100;
 
 #[derive(Debug)]

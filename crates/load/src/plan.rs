@@ -1,5 +1,3 @@
-//! Defines the settings of a run.
-
 use std::time::Duration;
 
 use crate::keys::Popularity;

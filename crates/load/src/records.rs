@@ -31,7 +31,7 @@ impl Records {
         Self { loaded, run, contexts: keeps_contexts.then(Mutex::default), ..Self::default() }
     }
 
-    /// Marks the first `count` records as loaded. No further records will be loaded.
+    /// No records after the first `count` will be loaded.
     pub fn with_loaded(mut self, count: u64) -> Self {
         self.loaded = count;
         self.next = count.into();
@@ -47,8 +47,7 @@ impl Records {
         self.next.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Marks the insert of a record as finished. Call this even if the insert has failed, so that later records do not
-    /// have to wait for it.
+    /// Call this even if the insert has failed, so that later records do not have to wait for it.
     pub fn finish_insert(&self, record: u64) {
         let mut available_ahead = lock(&self.available_ahead);
         available_ahead.insert(record);
@@ -57,7 +56,7 @@ impl Records {
         }
     }
 
-    /// Returns the key of a record. Keys are hashes, so records with consecutive numbers are not neighbours in key order.
+    /// Keys are hashes, so records with consecutive numbers are not neighbours in key order.
     pub fn key(&self, record: u64) -> Bytes {
         let run = if record < self.loaded { 0 } else { self.run };
         format!("{KEYS_BEGIN}{:016x}", xxh3_64_with_seed(&record.to_be_bytes(), run)).into()

@@ -1,4 +1,4 @@
-//! Defines the report of a run, as text and as JSON.
+//! Formats the results of a run as text and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -30,7 +30,7 @@ pub struct Report {
     pub seconds: f64,
     pub operations: u64,
     pub operations_per_second: f64,
-    /// The number of failed operations, including those of the load phase and the warm-up.
+    /// This includes the operations of the load phase and the warm-up.
     pub failed: u64,
     /// Each error message, and how often it occurred. This includes failed attempts to connect.
     pub errors: BTreeMap<String, u64>,

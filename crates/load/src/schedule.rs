@@ -25,7 +25,7 @@ pub struct Schedule {
     pub end: Duration,
     /// The number of measured requests after which the run ends.
     pub operations_max: u64,
-    /// The number of requests sent. In a closed loop, this does not include the warm-up.
+    /// In a closed loop, this does not include the requests of the warm-up.
     sent: AtomicU64,
 }
 

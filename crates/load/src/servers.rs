@@ -32,18 +32,18 @@ impl CpuUsage {
     }
 }
 
-/// Returns the processes that listen at `addresses`. Processes of other machines and of other users are not found.
+/// Returns process ids. Processes of other machines and of other users are not found.
 pub(crate) fn listening_at(addresses: &[SocketAddr]) -> Vec<i32> {
     let local: Vec<_> = addresses.iter().copied().filter(|address| is_local(address.ip())).collect();
     if local.is_empty() { Vec::new() } else { system::listening_at(&local) }
 }
 
-/// Returns the CPU time of each process, or `None` if one of them has ended.
+/// Returns `None` if one of the processes has ended.
 fn cpu_time(pids: &[i32]) -> Option<Vec<Server>> {
     pids.iter().map(|pid| Some(Server { pid: *pid, cpu: system::cpu_time(*pid)? })).collect()
 }
 
-/// Returns whether the address belongs to this machine. Only then can a socket be bound to it. No data is sent.
+/// A socket can only be bound to an address of this machine. No data is sent.
 fn is_local(ip: IpAddr) -> bool {
     ip.is_loopback() || UdpSocket::bind((ip, 0)).is_ok()
 }

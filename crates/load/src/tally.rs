@@ -12,7 +12,7 @@ const ERRORS_MAX: usize = 50;
 const OTHER_ERRORS: &str = "other errors";
 /// The name for requests of an open loop that were due, but had no free connection until the run ended.
 pub(crate) const NEVER_SENT: &str = "due, but never sent";
-/// The highest latency that is recorded. Longer ones count as this one.
+/// Longer latencies are recorded as this one.
 const LATENCY_MAX: Duration = Duration::from_secs(600);
 
 /// A histogram of latencies in nanoseconds. Its precision is the number of digits given to [`new_latencies`].
@@ -43,7 +43,7 @@ pub(crate) struct Tally {
     pub siblings: u64,
     pub slices: Vec<Slice>,
     pub slice: Duration,
-    /// The maximum number of slices. Operations that end later are counted in the last one.
+    /// Operations that end after the last slice are counted in that slice.
     slices_max: usize,
     /// The time from the end of the warm-up to the end of the last operation.
     pub last: Duration,
@@ -92,7 +92,6 @@ impl Tally {
         self.last = self.last.max(other.last);
     }
 
-    /// Appends the results of a later period.
     pub fn append(&mut self, later: &Self) {
         self.add_counts(later);
         self.slices.extend(later.slices.iter().cloned());

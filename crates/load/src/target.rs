@@ -1,5 +1,3 @@
-//! Defines the nodes that the load generator sends requests to.
-
 use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;

@@ -66,7 +66,7 @@ impl Values {
         Self { sizes: sizes.clone(), pool: pool.into() }
     }
 
-    /// Returns a new value. This does not copy any bytes.
+    /// Does not copy any bytes.
     pub fn make(&self, rng: &mut impl Rng) -> Bytes {
         let at = rng.random_range(0..POOL_BYTES);
         let sizes = self.sizes.ranges[self.sizes.draw.sample(rng)].clone();

@@ -24,7 +24,6 @@ const GRACE_PERIOD: Duration = Duration::from_millis(500);
 const EVENTS_MAX: usize = 1_024;
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// The data that all workers share.
 pub(crate) struct WorkerContext<'a> {
     pub schedule: &'a Schedule,
     pub codec: &'a Codec,
@@ -65,7 +64,7 @@ pub(crate) struct Worker<'a> {
 }
 
 impl<'a> Worker<'a> {
-    /// Creates a worker for the clients with these ids. Clients are distributed evenly over the nodes.
+    /// Distributes the clients evenly over the nodes.
     pub fn new(
         context: &'a WorkerContext<'a>,
         generator: RequestGenerator<'a>,
@@ -140,7 +139,7 @@ impl<'a> Worker<'a> {
         }
     }
 
-    /// Sends all due requests. Consecutive requests on the same connection are sent together.
+    /// Consecutive requests on the same connection are sent together.
     fn send_due(&mut self) {
         let mut last = None;
         while let Some((client, due, now)) = self.take_due() {
@@ -163,7 +162,7 @@ impl<'a> Worker<'a> {
         Some((client, self.context.schedule.take(due, now)?, now))
     }
 
-    /// Plans one more request for a client. Call this when the client may send another request.
+    /// Call this when the client may send another request.
     fn plan_request(&mut self, client: usize, now: Duration) {
         let Client { id, planned, .. } = &mut self.clients[client];
         if let Some(due) = self.context.schedule.due(*id as u64, *planned, now) {

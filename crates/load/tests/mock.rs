@@ -24,7 +24,6 @@ struct Traffic {
     blind_puts: u64,
 }
 
-/// The behaviour of the mock node.
 #[derive(Clone, Copy)]
 enum MockMode {
     Normal,
@@ -38,7 +37,7 @@ struct Mock {
 }
 
 impl Mock {
-    /// Starts a node that runs until the test process ends.
+    /// The node runs until the test process ends.
     fn start(mode: MockMode) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = listener.local_addr().expect("an address");
@@ -78,7 +77,7 @@ fn serve(mut stream: TcpStream, traffic: &Mutex<Traffic>, mode: MockMode) {
     }
 }
 
-/// Responds to one request. It returns whether the connection stays open.
+/// Returns whether the connection stays open.
 fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, out: &mut BytesMut) -> bool {
     let number = traffic.requests.entry(code).or_default();
     *number += 1;

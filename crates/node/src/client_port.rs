@@ -1,5 +1,3 @@
-//! Accepts the connections of clients.
-
 use std::sync::Arc;
 
 use tokio::net::{TcpListener, TcpStream};
@@ -90,7 +88,7 @@ struct Queue {
 }
 
 impl Queue {
-    /// Waits for a permit for the connection. It returns `None` if the node stops first.
+    /// Returns `None` if the node stops first.
     async fn wait(&self, stream: &mut TcpStream, mut stop: StopSignal) -> Option<ConnectionPermit> {
         let permit = async {
             let _turn = self.turn.lock().await;

@@ -17,7 +17,7 @@ use crate::contact::Addresses;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
     pub cluster: String,
-    /// The identity of the cluster, in hexadecimal. It distinguishes two clusters with the same name. A new cluster
+    /// A hexadecimal number that distinguishes two clusters with the same name. A new cluster
     /// gets its identity soon after its founding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub identity: Option<String>,
@@ -52,9 +52,9 @@ pub struct RingReport {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberReport {
-    /// The member's name, or its id in hexadecimal if this node does not know the name.
+    /// If this node does not know the name, it reports the member's id in hexadecimal.
     pub name: String,
-    /// The member's id, in hexadecimal.
+    /// The id is in hexadecimal.
     pub node_id: String,
     pub peer: Option<String>,
     pub http: Option<String>,

@@ -29,7 +29,7 @@ use crate::planted_bugs::PlantedBug;
 pub use quorum::QuorumSetting;
 pub use tls::{ClientTls, PeerTls, is_provable};
 
-/// The content of a configuration file. `docs/operate/configuration.md` describes each setting.
+/// `docs/operate/configuration.md` describes each setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigFile {
@@ -160,13 +160,12 @@ fn number<const DEFAULT: u32, T: From<u32>>() -> T {
 
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The configuration file. Its paths are relative to the working directory of the process.
+    /// The paths in this value are relative to the working directory of the process.
     pub file: ConfigFile,
     pub core: Config,
-    /// The number of failures of the store. Clones share it, so it does not start again at zero when a process starts its node
-    /// again.
+    /// Clones share this counter, so it does not start again at zero when a process starts its node again.
     pub(crate) storage_failures: Arc<AtomicU64>,
-    /// A planted bug. Only tests can set it.
+    /// Only tests can set this.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
 }
@@ -179,7 +178,7 @@ pub struct SettingsError {
 }
 
 impl Settings {
-    /// Reads a configuration file. An error describes the first problem in one line.
+    /// An error describes the first problem in one line.
     pub fn load(path: &Path) -> Result<Self, SettingsError> {
         Self::load_with(path, [])
     }
@@ -287,7 +286,7 @@ impl ConfigFile {
         Ok(Ring::founded(&claimants, self.partitions, self.n))
     }
 
-    /// Returns the default for `siblings_bytes_max`: twice the maximum size of a value, but within fixed limits. The
+    /// Returns twice the maximum size of a value, but within fixed limits. The
     /// lower limit is the result for the default of `body_bytes_max`. The upper limit exists because three nodes that
     /// cannot reach each other may each accept this much, and all of it must later fit into one record.
     fn siblings_bytes_default(&self) -> u64 {

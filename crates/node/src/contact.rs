@@ -4,7 +4,7 @@ use cartwheel_core::membership::Contact;
 
 use crate::endpoint::Endpoint;
 
-/// The addresses of a node. Their text has the form `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. A node
+/// The text has the form `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. A node
 /// ignores unknown fields, because a later release may add some.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Addresses {

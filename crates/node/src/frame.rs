@@ -21,7 +21,7 @@ const READ_BYTES: usize = 64 << 10;
 /// The size of the version and the checksum.
 const HEADER: usize = 5;
 
-/// The reason why the reader gives up a connection. It cannot trust any data after this point.
+/// After each of these errors, the reader gives up the connection, because it cannot trust any later data.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FrameError {
     #[error("frame of {size} bytes; at most {max} are allowed")]

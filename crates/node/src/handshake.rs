@@ -25,7 +25,7 @@ const MAGIC: [u8; 8] = *b"\x89cwheel\n";
 /// The first byte of a TLS connection: a handshake, or an alert because the other side expected a TLS handshake.
 const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
 const VERSIONS: std::ops::RangeInclusive<u32> = 1..=1;
-/// The maximum size of a handshake frame, in bytes. The limit applies before the caller is known.
+/// This limit applies to each handshake frame, before the caller is known.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -43,7 +43,7 @@ pub(crate) struct Hello {
     /// The caller's view of the settings that never change in a cluster.
     #[prost(string, tag = "6")]
     shape: String,
-    /// The caller's addresses. Without them, the called node could not answer a new node.
+    /// Without the caller's addresses, the called node could not answer a new node.
     #[prost(string, tag = "7")]
     address: String,
     /// Older releases send neither `store` nor `life`, the random number of the boot.
@@ -51,7 +51,7 @@ pub(crate) struct Hello {
     store: Option<u64>,
     #[prost(fixed64, optional, tag = "9")]
     life: Option<u64>,
-    /// The identity of the caller's cluster. The caller sends it once it is settled.
+    /// The caller sends the identity of its cluster once that identity is settled.
     #[prost(fixed64, optional, tag = "10")]
     cluster_id: Option<u64>,
 }
@@ -72,7 +72,7 @@ pub(crate) struct Caller {
     pub boot: Option<BootId>,
 }
 
-/// The answer of the called node: the agreed version, or a refusal.
+/// The called node sends either the agreed version or a refusal.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct Answer {
     #[prost(uint32, optional, tag = "1")]
@@ -301,7 +301,6 @@ mod tests {
     use cartwheel_core::membership::{Cluster, LastBoot};
     use cartwheel_core::ring::Ring;
 
-    /// The proof of a caller without TLS.
     const PLAIN: Proof = Proof::NoTls;
 
     fn credentials(cluster: &str, node: &str) -> Credentials {

@@ -46,12 +46,11 @@ use self::stream::{ApiResponse, ResponseBody};
 #[cfg(test)]
 pub(crate) use admin::ROUTES;
 
-/// Riak's limit. Each metadata field of a key is a header of its own.
+/// Riak has the same limit. Each metadata field of a key is a header of its own.
 const HEADERS_MAX: usize = 1_000;
 /// The time that a client has to read its last response if another client needs the connection.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The reason why a request ended before its normal response.
 enum RequestFailure {
     /// The client gets this response.
     Refused(Box<Response>),
@@ -161,8 +160,7 @@ async fn serve_requests(
 }
 
 impl ClientApi {
-    /// Handles a request. It returns the response, and the connection's next state. The connection stays pending if the
-    /// client may not use the API.
+    /// Also returns the connection's next state. The connection stays pending if the client may not use the API.
     async fn handle_request(
         &self,
         request: Request<Incoming>,

@@ -13,10 +13,8 @@ use crate::server::{ListingRequest, NodeRequest};
 
 /// The maximum size of a response that is sent as a whole.
 pub(crate) const WHOLE_BYTES_MAX: usize = 64 << 20;
-/// The maximum memory for a client's regular expression.
 const REGEX_BYTES_MAX: usize = 1 << 20;
 
-/// Compiles the regular expression that a client wants the entries to match.
 pub(crate) fn regex(text: &str) -> Result<Regex, String> {
     RegexBuilder::new(text).size_limit(REGEX_BYTES_MAX).build().map_err(|error| error.to_string())
 }

@@ -62,7 +62,6 @@ impl Operation {
     }
 }
 
-/// The names and values of the labels of a metric.
 type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 #[derive(Debug)]
@@ -209,7 +208,6 @@ pub(crate) fn degraded_text(storage_failures: u64) -> String {
     text
 }
 
-/// A request that has no response yet.
 #[derive(Debug)]
 pub(crate) struct RunningRequest<'a> {
     metrics: &'a Metrics,
@@ -270,7 +268,7 @@ impl Drop for RunningRequest<'_> {
     }
 }
 
-/// The metrics of a running listing. A listing is only counted when it ends, and not if its client cancels it.
+/// A listing is only counted when it ends, and not if its client cancels it.
 #[derive(Debug)]
 pub(crate) struct ListingMetrics {
     requests: Family<Labels<2>, Counter>,
@@ -279,7 +277,7 @@ pub(crate) struct ListingMetrics {
 }
 
 impl ListingMetrics {
-    /// Records the end of a listing, after its last part or an error.
+    /// Call this after the last part or an error.
     pub fn finish(&self, error: Option<&CoverageError>) {
         let labels = [("operation", Operation::List.name())];
         let outcome = match error {

@@ -36,7 +36,7 @@ enum RequestFailure {
     Disconnected(#[from] io::Error),
 }
 
-/// Serves a connection until it ends. `tls` is for clients that start TLS.
+/// `tls` is for clients that start TLS.
 pub(crate) async fn serve(stream: Stream, client: ClientConnection, tls: &Transport) {
     let _metrics = client.api.metrics.open_pb_connection();
     let mut session = Session::new(client, tls);

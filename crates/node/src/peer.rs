@@ -52,7 +52,6 @@ pub(crate) struct Peer {
     /// The address from the configuration, if it has one. The node tries it when `address` does not work: if all
     /// addresses of a cluster have changed at once, no member can report the new ones.
     pub configured: Option<Endpoint>,
-    /// The address from which the peer has last connected to this node.
     last_call_from: Mutex<Option<IpAddr>>,
     queue: Mutex<Queue>,
     queue_max: usize,
@@ -146,8 +145,7 @@ impl Peer {
         self.reconnect();
     }
 
-    /// Drops all queued messages. By the time that the peer can be reached again, no request waits for their replies any
-    /// more.
+    /// By the time that the peer can be reached again, no request waits for replies to the queued messages any more.
     fn drop_queue(&self) {
         self.queue().clear();
     }

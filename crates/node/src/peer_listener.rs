@@ -21,7 +21,7 @@ use crate::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::tls::Stream;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum number of open peer connections. Each peer needs one.
+/// Each peer needs one connection.
 const PEER_CONNECTIONS_MAX: u32 = 1024;
 /// The maximum number of peer connections whose handshake is not complete. When the limit is reached, the oldest of
 /// them is evicted, so that a flood of such connections does not keep peers out.

@@ -12,7 +12,7 @@ const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Counts the rejections of one kind, and decides which of them are logged.
+/// Also decides which rejections are logged.
 #[derive(Debug, Default)]
 pub(crate) struct RejectionCounter {
     total: AtomicU64,

@@ -67,7 +67,6 @@ pub struct Report {
     /// The list is empty without TLS.
     #[serde(default)]
     pub certificates: Vec<CertificateReport>,
-    /// Rejected peers and clients.
     #[serde(default)]
     pub strangers: RejectionReport,
 }
@@ -95,7 +94,7 @@ impl BackgroundReport {
 pub struct NodeInfo {
     pub cluster: String,
     pub node: String,
-    /// The id, in hexadecimal. It determines the node's position on the ring.
+    /// The id is in hexadecimal. It determines the node's position on the ring.
     pub node_id: String,
     pub store: String,
     /// The number of times that the store was opened.
@@ -147,7 +146,7 @@ pub struct BackupRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupReport {
-    /// The path of the backup on the node's machine.
+    /// The path is on the node's machine.
     pub path: String,
     pub records: u64,
     pub bytes: u64,

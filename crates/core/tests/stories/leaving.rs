@@ -1,5 +1,3 @@
-//! Tests members that leave.
-
 use std::time::Duration;
 
 use cartwheel_core::id::NodeId;

@@ -1,5 +1,3 @@
-//! Tests buckets with properties of their own.
-
 use cartwheel_core::membership::{Bucket, Props};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{

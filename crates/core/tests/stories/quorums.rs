@@ -1,5 +1,3 @@
-//! Tests the options with which a request sets its quorums.
-
 use cartwheel_core::version::Context;
 use cartwheel_core::{ClientError, Quorum, QuorumKind, ReadOptions, WriteOptions};
 

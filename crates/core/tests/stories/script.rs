@@ -32,7 +32,7 @@ use cartwheel_core::{AdminOp, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::TestCluster;
 
-/// Runs a script file. The function compares the output with the file, or writes it to the file.
+/// Compares the output of a script with its file, or writes the output to the file.
 pub fn check(path: &Path) {
     let text = std::fs::read_to_string(path).expect("a script can be read");
     let output = run(&text);

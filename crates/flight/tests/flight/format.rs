@@ -58,7 +58,6 @@ fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
 /// The inputs with their numbers, and a description of each damage.
 type ReadResult = (Vec<(u64, RecordedInput)>, Vec<String>);
 
-/// Reads a segment. The function returns its inputs, and a description of each damage.
 fn read(file: &[u8]) -> Result<ReadResult, String> {
     let segment = Segment::of(Path::new("000000.rec"), Bytes::copy_from_slice(file));
     let (mut inputs, mut lost) = (Vec::new(), Vec::new());

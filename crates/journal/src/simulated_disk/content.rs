@@ -4,7 +4,7 @@ use core::ops::Range;
 use super::sparse_bytes::SparseBytes;
 use crate::format::PAGE_BYTES;
 
-/// The content of a file, divided into pages. All states of the directory that contain a write share its pages.
+/// All states of the directory that contain a write to a file share the pages of that write.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
     /// All pages except the last one are full.
@@ -16,7 +16,7 @@ impl Content {
         self.pages.last().map_or(0, |last| (self.pages.len() - 1) * PAGE_BYTES + last.len())
     }
 
-    /// Writes `bytes` at the offset `at`, and fills a gap before it with zeros.
+    /// Fills a gap before the offset `at` with zeros.
     pub fn write(&mut self, at: usize, bytes: &SparseBytes) {
         if at == self.pages.len() * PAGE_BYTES && at == self.len() && (1..=PAGE_BYTES).contains(&bytes.len())
         {
@@ -55,7 +55,7 @@ impl Content {
         }
     }
 
-    /// Reads a range. The result is shorter if the content ends earlier.
+    /// The result is shorter if the content ends earlier.
     pub fn read(&self, bytes: Range<usize>) -> Vec<u8> {
         let (start, end) = (bytes.start.min(self.len()), bytes.end.min(self.len()));
         let mut read = Vec::with_capacity(end.saturating_sub(start));

@@ -29,8 +29,7 @@ pub enum PowerCut {
 }
 
 impl PowerCut {
-    /// Draws a random cut. `unsynced` is the number of unsynced changes. `draw` must return a random number below its
-    /// argument.
+    /// `unsynced` is the number of unsynced changes. `draw` must return a random number below its argument.
     pub fn draw(unsynced: usize, mut draw: impl FnMut(usize) -> usize) -> Self {
         let kind = draw(13);
         let place = draw(unsynced.max(1));

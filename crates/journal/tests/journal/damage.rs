@@ -22,7 +22,7 @@ fn create_journal() -> (Directory, Model) {
     (journal.files().clone(), model)
 }
 
-/// Returns the sequence numbers of all readable batches, and the damage report.
+/// Returns the sequence numbers of all readable batches.
 fn read_batches(directory: &Directory, model: &Model) -> (Vec<u64>, DamageReport) {
     let mut read = Vec::new();
     let take = |sequence, payload: &[u8]| {

@@ -68,7 +68,7 @@ impl Model {
         Ok(())
     }
 
-    /// Opens the journal again. Checks that it contains every batch that was synced, and only batches that were written.
+    /// Checks that the journal contains every batch that was synced, and only batches that were written.
     pub fn reopen(&mut self, directory: Directory, salt: u32) -> (Journal<Directory>, DamageReport) {
         let mut read = BTreeMap::new();
         let take = |sequence, payload: &[u8]| assert!(read.insert(sequence, payload.to_vec()).is_none());

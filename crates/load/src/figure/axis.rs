@@ -1,5 +1,3 @@
-//! Computes the axes of a chart, and their labels.
-
 use std::convert::identity;
 
 #[derive(Clone, Debug)]

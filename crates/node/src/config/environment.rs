@@ -81,7 +81,7 @@ fn is_within(path: &str, name: &str) -> bool {
     path.strip_prefix(&setting).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
 }
 
-/// Sets one setting in `table`. `name` is the part of the variable's name after the prefix.
+/// `name` is the part of the variable's name after the prefix.
 fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), String> {
     let name = name.to_ascii_lowercase();
     let mut tables: Vec<&str> = name.split("__").collect();

@@ -11,7 +11,7 @@ use super::ConfigFile;
 pub struct PeerTls {
     /// The authority that signs the certificates of all nodes.
     pub ca: PathBuf,
-    /// The node's certificate. Its DNS names must contain the name of the node.
+    /// The DNS names in the certificate must contain the name of the node.
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
@@ -33,7 +33,7 @@ pub fn is_provable(name: &str) -> bool {
 }
 
 impl ConfigFile {
-    /// Resolves all paths relative to `dir`, the directory of the configuration file.
+    /// `dir` is the directory of the configuration file.
     pub(super) fn resolve(mut self, dir: &Path) -> Self {
         self.paths().for_each(|path| *path = dir.join(&*path));
         self

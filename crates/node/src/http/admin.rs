@@ -58,7 +58,7 @@ pub(crate) static ROUTES: [(&str, &str); 14] = [
 ];
 
 impl ClientApi {
-    /// Handles a request of an operator. `path` is the path after `/cartwheel/`.
+    /// `path` is the path after `/cartwheel/`.
     pub(super) async fn handle_admin_request(
         &self,
         head: &request::Parts,

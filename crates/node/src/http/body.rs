@@ -31,7 +31,7 @@ impl RequestBody {
     }
 }
 
-/// A complete body. It reserves its memory until it is dropped.
+/// The body is complete, and reserves its memory until it is dropped.
 pub(super) struct BufferedBody {
     pub bytes: Bytes,
     reserved: OwnedSemaphorePermit,

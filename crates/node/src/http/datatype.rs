@@ -1,5 +1,4 @@
-//! Handles requests for data types. The type of a value depends on the bucket, so the properties of the bucket are read
-//! first.
+//! The data type of a value depends on the bucket, so each request first reads the properties of the bucket.
 
 use bytes::Bytes;
 use cartwheel_core::id::RequestId;

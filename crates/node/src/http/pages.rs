@@ -25,8 +25,7 @@ use crate::server::NodeRequest;
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Returns what a request for one of these pages does. Riak shows `/stats` to every client that may connect, and its
-/// clients read the version there.
+/// Riak shows `/stats` to every client that may connect, and its clients read the version there.
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/ready" if is_read(head) => Some(Action::Probe),

@@ -8,7 +8,6 @@ use prometheus_client::metrics::{MetricType, TypedMetric};
 
 use crate::report::Report;
 
-/// Exports a report when Prometheus requests the metrics.
 #[derive(Debug)]
 pub struct ReportCollector(pub Report);
 

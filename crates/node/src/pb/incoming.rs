@@ -24,7 +24,7 @@ pub(super) struct FrameReceiver<'a> {
     frame_began: Option<Instant>,
 }
 
-/// A received frame. Until it is dropped, it reserves memory for its bytes and for the lists in its decoded form.
+/// Until the frame is dropped, it reserves memory for its bytes and for the lists in its decoded form.
 pub(super) struct ReceivedFrame {
     pub frame: Frame,
     _reserved: OwnedSemaphorePermit,
@@ -56,8 +56,7 @@ impl<'a> FrameReceiver<'a> {
         self.buffer.is_empty()
     }
 
-    /// Waits for the next frame. It fails if the frame has more than `max` bytes. This is cancel-safe: no bytes are
-    /// lost.
+    /// Fails if the frame has more than `max` bytes. This is cancel-safe: no bytes are lost.
     pub async fn next(
         &mut self,
         stream: &mut (impl AsyncRead + Unpin),

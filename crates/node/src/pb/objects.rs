@@ -50,8 +50,7 @@ pub(super) async fn preflist(
     Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(|refused| Refusal::Other(refused.message))? })
 }
 
-/// Returns the request id that the client has chosen, or a new one. A client that repeats a request must send the same
-/// id.
+/// A client that repeats a request must send the same id.
 pub(super) fn request_id_or_new(field: Option<&Bytes>) -> Result<RequestId, Refusal> {
     Ok(request_id(field)?.unwrap_or_else(new_request_id))
 }

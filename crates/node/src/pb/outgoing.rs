@@ -15,8 +15,8 @@ use crate::write_timeout::WriteTimeoutStream;
 /// The buffer is written to the connection when it has at least this size.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// Sends responses to one client. The sending task waits while the client does not read, so a slow client only delays
-/// its own responses. If the client reads nothing for too long, sending fails.
+/// The sending task waits while the client does not read, so a slow client only delays its own responses.
+/// If the client reads nothing for too long, sending fails.
 pub(super) struct ResponseWriter<'a> {
     stream: &'a mut WriteTimeoutStream,
     buffer: BytesMut,
@@ -27,7 +27,7 @@ impl<'a> ResponseWriter<'a> {
         Self { stream, buffer: BytesMut::new() }
     }
 
-    /// Sends a message. A streamed response consists of several messages, the last of which is marked.
+    /// A streamed response consists of several messages, the last of which is marked.
     pub async fn send<M: CodedMessage>(&mut self, message: &M) -> io::Result<()> {
         frame::put(&mut self.buffer, message);
         if self.buffer.len() >= BATCH_BYTES { self.write().await } else { Ok(()) }

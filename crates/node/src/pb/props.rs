@@ -18,7 +18,7 @@ pub(super) async fn set(api: &ClientApi, owner: Owner, message: &RpbBucketProps)
     api.set_props(&owner, props).await.map(drop).map_err(|refused| refusal(&owner, refused))
 }
 
-/// Resets the properties of a bucket. As in Riak, this succeeds even if the bucket type does not exist.
+/// As in Riak, this succeeds even if the bucket type does not exist.
 pub(super) async fn reset(api: &ClientApi, bucket: Bucket) -> Result<(), Refusal> {
     let result = api.change(AdminOp::ResetProps { bucket: bucket.clone() }).await;
     result.map(drop).map_err(|refused| refusal(&Owner::Bucket(bucket), refused))

@@ -33,7 +33,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct Session<'a> {
     pub client: ClientConnection,
     tls: &'a Transport,
-    /// The id that the client has chosen for itself.
+    /// The client chooses this id itself.
     client_id: Bytes,
     user: Option<Login>,
     failed_logins: u8,
@@ -289,5 +289,5 @@ async fn with_timeout<T>(limit: Option<Duration>, work: impl Future<Output = T>)
     }
 }
 
-/// The maximum length of a client's id. Riak's ids have four bytes.
+/// Riak's ids have four bytes.
 const CLIENT_ID_BYTES_MAX: usize = 1_024;

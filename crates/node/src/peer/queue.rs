@@ -1,4 +1,4 @@
-//! Implements the queue of messages for one peer. It is limited; when it is full, background messages are dropped first.
+//! The queue of each peer is limited. When it is full, background messages are dropped first.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -56,7 +56,7 @@ impl Queue {
         self.foreground.len() + self.background.len()
     }
 
-    /// Adds a message. If the queue then has more than `max` messages, it drops the oldest background message. If there
+    /// If the queue has more than `max` messages after the push, it drops the oldest background message. If there
     /// is none, it drops the oldest message, because the sender of that message has waited longest, and gives up first.
     /// If the values take too much memory, the queue drops the oldest foreground messages, because only they can have
     /// values.

@@ -9,15 +9,14 @@ use tokio::time::timeout;
 
 use super::*;
 
-/// A generous timeout: every step of these tests is much faster.
+/// Every step of these tests is much faster.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn credentials(node: &str) -> Credentials {
     Credentials { address: "peer=127.0.0.1:1".to_owned(), ..Credentials::plain("shop", node) }
 }
 
-/// Starts the listener of a node n2. The function returns its address, the channel of its inputs, and its counters of
-/// rejections.
+/// The listener belongs to the node n2.
 async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejections>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("an address");
