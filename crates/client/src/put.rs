@@ -1,5 +1,3 @@
-//! Writes keys.
-
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,11 +21,11 @@ pub struct Put {
     id: Option<RequestId>,
 }
 
-/// The result of a successful write.
+/// A write returns this once enough replicas have stored it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PutResponse {
-    /// The key that was written. The node generates it if the request had none.
+    /// The node generates the key if the request had none.
     pub key: Bytes,
     /// The object after the write, if [`return_body`](Put::return_body) or [`return_head`](Put::return_head) was set. It
     /// contains further siblings if the context of the write did not cover them.
@@ -89,7 +87,7 @@ impl Put {
         self
     }
 
-    /// Sets the id of this write. A program needs this if it repeats the write itself after the client has given up.
+    /// Replaces the id that the client would generate. A program needs this to repeat a write that the client gave up.
     pub fn request_id(mut self, id: RequestId) -> Self {
         self.id = Some(id);
         self

@@ -1,5 +1,3 @@
-//! Defines queries of secondary indexes.
-
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -13,7 +11,7 @@ use crate::error::Error;
 use crate::listing::Listing;
 use crate::options::setters;
 
-/// A query of an index. [`entries`](Self::entries) and [`page`](Self::page) send it.
+/// A search in a secondary index. Nothing is sent before [`entries`](Self::entries) or [`page`](Self::page).
 #[derive(Clone, Debug)]
 #[must_use = "nothing is asked before `entries` or `page`"]
 pub struct Query {
@@ -31,11 +29,11 @@ pub struct IndexEntry {
     pub term: Option<Bytes>,
 }
 
-/// A page of entries, sorted by index value and key.
+/// The result of one request, sorted by index value and key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Page {
-    /// The entries, at most [`page_size`](Query::page_size) of them.
+    /// A page has at most [`page_size`](Query::page_size) entries.
     pub entries: Vec<IndexEntry>,
     /// The argument of [`Query::page`] for the next page. `None`: this is the last page.
     pub continuation: Option<Continuation>,

@@ -1,5 +1,3 @@
-//! Defines quorums, and their encoding in the protocol.
-
 /// The number of a key's N replicas that must respond to a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Quorum {
@@ -12,7 +10,7 @@ pub enum Quorum {
     Majority,
     /// All N replicas, so that the request waits for the slowest one.
     All,
-    /// The given number of replicas. Nodes refuse a number above N.
+    /// Nodes refuse a number above N.
     Count(u8),
 }
 

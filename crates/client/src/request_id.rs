@@ -1,5 +1,3 @@
-//! Defines ids for writes.
-
 use bytes::Bytes;
 
 /// A unique id of a write, which makes it safe to repeat the write: a node that has done the write does not do it again, as
@@ -11,7 +9,7 @@ use bytes::Bytes;
 pub struct RequestId(pub u128);
 
 impl RequestId {
-    /// Generates a random id, which is unique for all practical purposes.
+    /// Draws 128 bits from the operating system, so that the id is unique for all practical purposes.
     pub fn random() -> Self {
         let mut id = [0; 16];
         // Without randomness from the system, TLS and hash maps do not work either.

@@ -39,12 +39,12 @@ use crate::quorum::Quorum;
 
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// The maximum number of starts. A start fails if another program has taken one of the free ports in the meantime.
+/// A start is repeated if another program has taken one of the free ports in the meantime.
 const START_ATTEMPTS_MAX: usize = 10;
 /// A real cluster has more partitions. Each partition slows down the start of a node.
 const PARTITIONS: u32 = 16;
 
-/// The reason why a test cluster does not work.
+/// A failure to start, wipe or set up a [`TestCluster`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TestError {
@@ -65,7 +65,7 @@ pub enum TestError {
         /// The reason why the final attempt failed before the time ran out.
         last: Error,
     },
-    /// A node did not create a bucket type.
+    /// No node is running, or the request to create or activate the type failed.
     #[error("bucket type: {0}")]
     BucketType(String),
     /// The client for the cluster could not be built from the given settings.
@@ -84,7 +84,7 @@ pub struct TestCluster {
     nodes: Vec<Option<TestNode>>,
     configs: Vec<ConfigFile>,
     dir: TempDir,
-    /// The number of calls of [`TestCluster::wipe`]. Each one starts a new data directory.
+    /// Each call of [`TestCluster::wipe`] starts a new data directory.
     wipe_count: usize,
     client: Client,
 }
@@ -100,7 +100,7 @@ pub struct TestClusterBuilder {
 }
 
 impl TestClusterBuilder {
-    /// Sets the builder for [`TestCluster::client`].
+    /// Replaces the default settings of [`TestCluster::client`]. The cluster adds the addresses of its nodes.
     pub fn client(mut self, builder: crate::builder::Builder) -> Self {
         self.client = builder;
         self
@@ -181,7 +181,7 @@ impl TestCluster {
         Self::builder(nodes).start().await
     }
 
-    /// Returns a builder, to start a cluster with other settings.
+    /// Prepares a cluster that needs authentication, or a client with other settings than the defaults.
     pub fn builder(nodes: usize) -> TestClusterBuilder {
         let client = crate::client::Client::builder();
         TestClusterBuilder { nodes, client, security: None, client_tls: None }
@@ -301,7 +301,6 @@ impl TestCluster {
         self.retry_until_ok(async || client.bucket("ready?").get("ready?").pr(pr).await.map(drop)).await
     }
 
-    /// Repeats `request` until it succeeds, or until the time limit is reached.
     async fn retry_until_ok(&self, request: impl AsyncFn() -> Result<(), Error>) -> Result<(), TestError> {
         let started_at = Instant::now();
         loop {

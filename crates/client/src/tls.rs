@@ -1,5 +1,3 @@
-//! Implements TLS connections to the nodes.
-
 use std::path::Path;
 use std::sync::Arc;
 

@@ -132,7 +132,7 @@ impl Background {
         }
     }
 
-    /// Returns a change of the throttling since the last call, so that it is reported once.
+    /// Returns each change only once.
     pub fn take_throttle_change(&mut self) -> Option<ThrottleChange> {
         let control = self.0.as_mut()?;
         let throttled = control.rate < control.limits.ceiling;

@@ -34,17 +34,17 @@ pub enum Input {
 /// Everything that a node can ask its driver to do.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
-    /// The driver must send a response to a client.
+    /// This ends a call that began with [`Input::Client`].
     Reply(ClientReply),
-    /// The driver must send a response to an operator.
+    /// This ends a call that began with [`Input::Admin`].
     AdminReply(AdminReply),
     /// The driver must use this contact for `node` from now on.
     Contact { node: NodeId, contact: Contact },
-    /// The driver must send a message to a peer. The message may be lost.
+    /// The message may be lost.
     Send { to: NodeId, message: Message },
-    /// The driver must execute a storage request.
+    /// The driver returns the result as [`Input::Storage`].
     Storage(StorageRequest),
-    /// The driver must report an event to operators and tests.
+    /// The node expects no input in return.
     Event(Event),
     /// The driver must put the store aside, and restart this node on an empty one. The present store is an old copy:
     /// this is its boot `number`, but peers have seen the later boot `seen`. The store may contain data that was
@@ -91,15 +91,15 @@ pub struct ClientRequest {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
-    /// The time limit. `None`: [`Config::request_timeout`](crate::Config) applies.
+    /// `None`: [`Config::request_timeout`](crate::Config) applies.
     pub timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientOp {
-    /// A request to read the key.
+    /// A get also repairs the homes that it finds outdated.
     Get(ReadOptions),
-    /// A request to write the key, or delete it with [`Value::Tombstone`].
+    /// A put of [`Value::Tombstone`] deletes the key.
     Put { context: Context, value: Value, options: WriteOptions },
     /// A request to change a data type, or create it. The coordinator applies the change to its own copy, so the client
     /// does not have to read the key first. The change removes only what the versions in `context` contain. If some of
@@ -108,7 +108,7 @@ pub enum ClientOp {
     Update { op: Op, context: Option<Context>, options: WriteOptions },
 }
 
-/// A request of an operator. Any node can execute it, because gossip spreads the result.
+/// Any node can execute an operator's request, because gossip spreads the result.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AdminRequest {
     pub call: CallId,
@@ -117,7 +117,7 @@ pub struct AdminRequest {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum AdminOp {
-    /// A request to stage a change of one node.
+    /// This replaces any change that is already staged for `node`.
     Stage { node: NodeId, change: Change },
     /// A request to discard all staged changes.
     Clear,
@@ -126,15 +126,15 @@ pub enum AdminOp {
     /// A request to commit the staged changes, unless the plan differs from the one that the operator was shown.
     /// `None`: they are committed anyway.
     Commit { shown: Option<Plan> },
-    /// A request to set properties of a bucket. Properties that are not listed stay as they are.
+    /// Properties that are not listed stay as they are.
     SetProps { bucket: Bucket, props: Props },
-    /// A request to reset the properties of a bucket to the defaults.
+    /// The bucket loses its own properties, so that the defaults apply again.
     ResetProps { bucket: Bucket },
-    /// A request to create a bucket type.
+    /// This replaces the properties of an inactive type with the same name, and fails for an active one.
     CreateType { name: Vec<u8>, props: Props },
-    /// A request to activate a bucket type, so that clients can use it. This cannot be undone.
+    /// Clients can use a bucket type only after its activation, which cannot be undone.
     ActivateType { name: Vec<u8> },
-    /// A request to set properties of an active bucket type. Properties that are not listed stay as they are.
+    /// The bucket type must be active. Properties that are not listed stay as they are.
     SetTypeProps { name: Vec<u8>, props: Props },
     /// A request to change the metadata that all nodes store for their drivers. `None` removes an entry. Either all
     /// changes are applied, or none.
@@ -229,7 +229,6 @@ pub enum Condition {
     NotModified(Context),
 }
 
-/// The reason why a condition is not met.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum UnmetCondition {
     Found,
@@ -302,14 +301,14 @@ impl Answer {
     }
 }
 
-/// The reason why a request failed. Each variant says what has happened to the data.
+/// Each variant says what has happened to the data.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClientError {
-    /// The request is not valid here. Nothing was done.
+    /// Nothing was done.
     Invalid(InvalidRequest),
     /// This node has too many requests in flight. Nothing was done.
     Overloaded { limit: u32 },
-    /// The time limit has passed. `got` nodes may have stored the put, and more may follow.
+    /// `got` nodes may have stored the put, and more may follow.
     Timeout { needed: u8, got: u8 },
     /// All available nodes have replied, but too many with an error. `got` nodes may have stored the put.
     QuorumUnmet { quorum: QuorumKind, needed: u8, got: u8 },
@@ -381,7 +380,7 @@ impl From<InvalidRequest> for ClientError {
     }
 }
 
-/// An event for operators and tests. Drivers turn events into log lines and metrics. The core itself does not log.
+/// Drivers turn events into log lines and metrics, for operators and tests. The core itself does not log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Event {
     /// A put has met its quorum with the help of a fallback.
@@ -394,7 +393,7 @@ pub enum Event {
     HintDelivered { home: NodeId, key: Key },
     /// This node has replaced a hint for `home` with hints for the new homes of the key.
     HintRedirected { home: NodeId, key: Key },
-    /// A get has found concurrent versions.
+    /// The coordinator of a get reports this if the merged state has more than one version.
     SiblingsRead { key: Key, count: u32 },
     /// A put coordinated by this node has left siblings that exceed a quarter of `siblings_bytes_max`, or of
     /// [`SIBLINGS_MAX`].
@@ -418,13 +417,13 @@ pub enum Event {
     BackgroundThrottled { rate: u32, p99: Duration },
     /// Background work has returned to its full rate.
     BackgroundRecovered,
-    /// The store failed. The operations that used it have failed with an error.
+    /// The operations that used the store have failed with an error.
     StorageFailed,
     /// The store holds less than it once acknowledged, or the other members recognise another life of it: this is boot
     /// `number`, and they remember boot `seen`. This node no longer takes part in the cluster. It restarts on an empty
     /// disk as soon as enough other members hold all their data.
     OldCopy { seen: u64, number: u64 },
-    /// The status of a member has changed.
+    /// This node also reports a member that it has not known before.
     MemberChanged { node: NodeId, status: MemberStatus },
     /// Another version of the ring is in force on this node. Without a `phase`, ownership does not change.
     RingChanged { version: RingVersion, phase: Option<Phase> },

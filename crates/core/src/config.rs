@@ -15,11 +15,11 @@ use crate::replica::HintTotal;
 use crate::ring::Ring;
 use crate::version::Policy;
 
-/// The settings of a node. The names of limits end in `_max` and contain the unit. When a client request would exceed a
-/// limit, the node refuses it with an `Overloaded` error that names the limit.
+/// The names of limits end in `_max` and contain the unit. When a client request would exceed a limit, the node
+/// refuses it with an `Overloaded` error that names the limit.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The id of this node. It must stay the same over restarts, even after the loss of the disk.
+    /// The id must stay the same over restarts, even after the loss of the disk.
     pub node: NodeId,
     /// The name and address under which other nodes reach this node.
     pub contact: Contact,
@@ -68,7 +68,7 @@ pub struct Config {
     pub digest_reply_bytes_min: Option<u64>,
     /// The interval at which this node compares one partition with another home of that partition.
     pub anti_entropy_interval: Duration,
-    /// The interval at which this node gossips the cluster's state to another node.
+    /// In each interval, this node sends the digest of the cluster's state to one random peer.
     pub gossip_interval: Duration,
     /// The maximum time that a restarted node waits for its peers before it takes part in the cluster. It does not
     /// apply to a new disk.
@@ -90,7 +90,7 @@ pub struct Config {
     /// The background work that is always allowed, in records per second. It ensures that hints are delivered even when
     /// the cluster is overloaded.
     pub background_rate_min: u32,
-    /// The maximum rate of background work, in records per second.
+    /// The rate of background work when it is not throttled, in records per second.
     pub background_rate_max: u32,
     /// The maximum number of entries in a version's past. The past is pruned when the version is written. Each restart of
     /// a home can add an entry. If a home was down for longer than the past reaches back, its copy can bring deleted
@@ -103,7 +103,7 @@ pub struct Config {
     /// The maximum number of finished requests that this node remembers. It does not execute a remembered request again
     /// when the client repeats it.
     pub request_memory_max: u32,
-    /// The mechanisms that make replicas converge.
+    /// A real node uses all mechanisms. The simulator switches some of them off.
     pub healing: RepairMechanisms,
     /// A planted bug. Only the simulator sets this.
     pub flaw: Option<Flaw>,
@@ -173,7 +173,7 @@ impl Config {
         }
     }
 
-    /// Checks whether the settings make sense, alone and together.
+    /// Returns the first problem that it finds in N, the default quorums, the intervals and the limits.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let nodes = self.founders.len();
         // A new node does not have to list all members.
@@ -235,7 +235,7 @@ impl Default for RepairMechanisms {
     }
 }
 
-/// The settings do not make sense.
+/// The first problem that [`Config::validate`] has found.
 #[allow(missing_docs, reason = "the fields have the names of the settings")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigError {
@@ -245,7 +245,7 @@ pub enum ConfigError {
     Quorum { name: &'static str, quorum: Quorum, n: u8 },
     /// `background_rate_min` must not exceed `background_rate_max`.
     BackgroundRates { min: u32, max: u32 },
-    /// A setting must be positive.
+    /// The setting `name` must be positive. `swim_interval` must be at least 10 ms.
     Zero { name: &'static str },
 }
 
@@ -271,7 +271,7 @@ impl core::error::Error for ConfigError {}
 /// The driver's information about this start of the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Boot {
-    /// The id of the data directory.
+    /// The id of the data directory. A wiped or replaced disk has another one.
     pub store: StoreId,
     /// The number of times that the store has been opened. The driver increments and syncs it before it creates the
     /// node.

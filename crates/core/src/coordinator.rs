@@ -19,11 +19,9 @@ pub(crate) use put::{PutRequest, Puts, answer_caller};
 
 use crate::id::{CallId, NodeId, OpId};
 
-/// The sender of a request, which gets the result.
+/// The receiver of a result: a client of this node, or a node that has forwarded a put of its own client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
-    /// A client of this node.
     Client(CallId),
-    /// A node that forwarded a put of its client.
     Peer { node: NodeId, op: OpId },
 }

@@ -104,7 +104,6 @@ impl PartialOrd for Entry {
 }
 
 impl Entry {
-    /// Returns the size of the entry in bytes, for the size limit of a page.
     pub fn bytes(&self) -> usize {
         self.term.len() + self.key.len()
     }
@@ -131,7 +130,7 @@ impl Scan {
 /// One page of entries from a store, in order and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EntryPage {
-    /// The entries. Their number and size are limited. The page can be empty even if more entries follow, because the
+    /// The number and size of the entries are limited. The page can be empty even if more entries follow, because the
     /// store limits the time for one page.
     pub entries: Vec<Entry>,
     /// The next page starts after this entry. `None`: this is the last page.
@@ -150,7 +149,7 @@ pub struct CoverageRequest {
 pub enum CoverageOp {
     Begin(Box<Listing>),
     Next,
-    /// A request to end the listing, because the client no longer waits for it.
+    /// The client no longer waits for the listing.
     Cancel,
 }
 
@@ -159,7 +158,7 @@ pub struct Listing {
     pub query: Query,
     /// The listing starts after this entry.
     pub after: Option<Entry>,
-    /// The maximum number of entries. `None`: there is no limit.
+    /// The maximum number of entries in all parts together. `None`: there is no limit.
     pub limit: Option<u32>,
     /// The time limit for the whole listing. `None`: [`TIMEOUT`] applies.
     pub timeout: Option<Duration>,
@@ -176,7 +175,7 @@ pub struct CoverageReply {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Part {
     pub entries: Vec<Entry>,
-    /// This is the last part: there are no more entries, or the limit is reached.
+    /// There are no more entries, or the limit is reached.
     pub is_last: bool,
 }
 
@@ -185,7 +184,7 @@ pub struct Part {
 pub enum CoverageError {
     /// No home of some partition answers. Riak calls this error `insufficient_vnodes_available`.
     Uncovered { partition: Partition },
-    /// The time limit was reached.
+    /// The listing has taken longer than [`Listing::timeout`] allows.
     Timeout,
     /// This node has too many listings or other requests, and did not start the listing.
     Overloaded { limit: u32 },

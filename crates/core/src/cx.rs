@@ -247,7 +247,6 @@ impl Cx<'_> {
         self.env.cluster.ring.preference_list(key.token(), n)
     }
 
-    /// Returns the homes in the preference list of `key`.
     pub fn read_homes(&self, key: &Key, n: u8) -> &[NodeId] {
         let ring = &self.env.cluster.ring;
         ring.read_homes(ring.partition(key.token()), n)

@@ -50,7 +50,7 @@ pub use op::{FieldOp, FlagOp, Kind, MapOp, Mutation, Op, Refusal, SetOp};
 pub use register::{Flag, Register};
 pub use set::Set;
 
-/// The maximum depth of nested maps, including the outermost map.
+/// The outermost map counts as one level.
 pub const DEPTH_MAX: usize = 16;
 
 /// The maximum number of [deferred removes](DeferredRemovals) in one value.

@@ -18,76 +18,58 @@ use crate::ring::{Partition, Ring};
 use crate::storage::RecordSummary;
 use crate::version::{Policy, Siblings};
 
-/// The former name of [`UnmetCondition`].
 #[deprecated(note = "renamed to `UnmetCondition`")]
 pub use crate::boundary::UnmetCondition as Unfit;
 
-/// The former name of [`EntryPage`].
 #[deprecated(note = "renamed to `EntryPage`")]
 pub type Found = EntryPage;
 
-/// The former name of [`MergedValue`].
 #[deprecated(note = "renamed to `MergedValue`")]
 pub type Held = MergedValue;
 
-/// The former name of [`UnknownProps`].
 #[deprecated(note = "renamed to `UnknownProps`")]
 pub type Others = UnknownProps;
 
-/// The former name of [`EffectiveProps`].
 #[deprecated(note = "renamed to `EffectiveProps`")]
 pub type Rules = EffectiveProps;
 
-/// The former name of [`UpdateError`](crate::replica::UpdateError).
 #[deprecated(note = "renamed to `UpdateError`")]
 pub use crate::replica::UpdateError as Refused;
 
-/// The former name of [`LastHintAction`](crate::replica::LastHintAction).
 #[deprecated(note = "renamed to `LastHintAction`")]
 pub use crate::replica::LastHintAction as Settled;
 
-/// A former name of [`LastHintAction`](crate::replica::LastHintAction).
 #[deprecated(note = "renamed to `LastHintAction`")]
 pub use crate::replica::LastHintAction as AfterLastHint;
 
-/// The former name of [`WriteContent`](crate::replica::WriteContent).
 #[deprecated(note = "renamed to `WriteContent`")]
 pub use crate::replica::WriteContent as Written;
 
-/// The former name of [`RecordSummary`].
 #[deprecated(note = "renamed to `RecordSummary`")]
 pub type Name = RecordSummary;
 
-/// The former name of [`RecentRequest`].
 #[deprecated(note = "renamed to `RecentRequest`")]
 pub type Recent = RecentRequest;
 
-/// The former name of [`IgnoredSwimMessages`].
 #[deprecated(note = "renamed to `IgnoredSwimMessages`")]
 pub type SwimIgnored = IgnoredSwimMessages;
 
-/// The former name of [`RepairMechanisms`].
 #[deprecated(note = "renamed to `RepairMechanisms`")]
 pub type Healing = RepairMechanisms;
 
-/// The former name of [`InvalidRequest`](crate::boundary::InvalidRequest).
 #[deprecated(note = "renamed to `InvalidRequest`")]
 pub use crate::boundary::InvalidRequest as Invalid;
 
-/// The former name of [`DeferredRemovals`](crate::datatype::DeferredRemovals).
 #[deprecated(note = "renamed to `DeferredRemovals`")]
 pub use crate::datatype::DeferredRemovals as Deferred;
 
-/// The former name of [`RemovalTarget`](crate::datatype::RemovalTarget).
 #[deprecated(note = "renamed to `RemovalTarget`")]
 pub use crate::datatype::RemovalTarget as Removed;
 
-/// The former name of [`MetadataValue`](crate::membership::MetadataValue).
 #[deprecated(note = "renamed to `MetadataValue`")]
 pub use crate::membership::MetadataValue as Opaque;
 
 impl Condition {
-    /// This is the former name of [`unmet`](Self::unmet).
     #[deprecated(note = "renamed to `unmet`")]
     pub fn unfit(&self, read: &Answer) -> Option<UnmetCondition> {
         self.unmet(read)
@@ -95,7 +77,6 @@ impl Condition {
 }
 
 impl Config {
-    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self) -> EffectiveProps {
         self.effective_props()
@@ -103,13 +84,11 @@ impl Config {
 }
 
 impl Status<'_> {
-    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, bucket: &Bucket) -> EffectiveProps {
         self.effective_props(bucket)
     }
 
-    /// This is the former name of [`effective_props_of_type`](Self::effective_props_of_type).
     #[deprecated(note = "renamed to `effective_props_of_type`")]
     pub fn rules_of_type(&self, name: &[u8]) -> EffectiveProps {
         self.effective_props_of_type(name)
@@ -117,37 +96,31 @@ impl Status<'_> {
 }
 
 impl Cluster {
-    /// This is the former name of [`effective_props`](Self::effective_props).
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props(key, defaults)
     }
 
-    /// This is the former name of [`effective_props_of`](Self::effective_props_of).
     #[deprecated(note = "renamed to `effective_props_of`")]
     pub fn rules_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props_of(bucket, defaults)
     }
 
-    /// This is the former name of [`effective_props_of_type`](Self::effective_props_of_type).
     #[deprecated(note = "renamed to `effective_props_of_type`")]
     pub fn rules_of_type(&self, name: &[u8], defaults: &EffectiveProps) -> EffectiveProps {
         self.effective_props_of_type(name, defaults)
     }
 
-    /// This is the former name of [`missing_partitions`](Self::missing_partitions).
     #[deprecated(note = "renamed to `missing_partitions`")]
     pub fn to_receive(&self, node: NodeId) -> Vec<(Partition, Vec<NodeId>)> {
         self.missing_partitions(node)
     }
 
-    /// This is the former name of [`remaining_nodes`](Self::remaining_nodes).
     #[deprecated(note = "renamed to `remaining_nodes`")]
     pub fn there(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.remaining_nodes()
     }
 
-    /// This is the former name of [`new_node`](Self::new_node).
     #[deprecated(note = "renamed to `new_node`")]
     pub fn unheard(ring: &Ring, n: u8) -> Self {
         Self::new_node(ring, n)
@@ -155,7 +128,6 @@ impl Cluster {
 }
 
 impl LastBoot {
-    /// This is the former name of [`includes`](Self::includes).
     #[deprecated(note = "renamed to `includes`")]
     pub fn is(&self, own: &Self) -> bool {
         self.includes(own)
@@ -163,7 +135,6 @@ impl LastBoot {
 }
 
 impl Siblings {
-    /// This is the former name of [`visible`](Self::visible).
     #[deprecated(note = "renamed to `visible`")]
     pub fn shown(&self, policy: Policy) -> Self {
         self.visible(policy)

@@ -1,5 +1,3 @@
-//! Defines identifiers of nodes, stores, clusters, operations and requests.
-
 use core::fmt;
 
 /// Identifies a node in the ring. A node keeps its id after a restart, and even after the loss of its disk. A
@@ -33,7 +31,7 @@ impl fmt::Debug for NodeId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub u64);
 
-/// Identifies a cluster, and distinguishes two clusters that have the same name.
+/// Distinguishes two clusters that have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u64);
 
@@ -49,7 +47,7 @@ impl fmt::Display for ClusterId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OpId(pub u64);
 
-/// Identifies one client call. The driver chooses the id, and the response to the call contains it.
+/// The driver chooses an id for each call of a client, and the response to the call contains it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 

@@ -72,7 +72,7 @@ impl Key {
         self.token
     }
 
-    /// Returns the type of the bucket: `default` if the client named none.
+    /// Returns `default` if the client named no type.
     #[inline]
     pub fn bucket_type(&self) -> &[u8] {
         &self.parts.bytes[LENGTH_BYTES..self.parts.bucket_type_end]

@@ -1,5 +1,3 @@
-//! Tests data types and properties with real nodes.
-
 use std::collections::BTreeSet;
 
 use bytes::Bytes;

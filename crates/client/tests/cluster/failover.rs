@@ -1,5 +1,3 @@
-//! Tests how the client handles nodes that stop while it uses them.
-
 use std::time::Duration;
 
 use cartwheel_client::testing::TestCluster;

@@ -1,5 +1,3 @@
-//! Tests the listing of keys and buckets, and index queries, with real nodes.
-
 use std::collections::BTreeSet;
 
 use bytes::Bytes;

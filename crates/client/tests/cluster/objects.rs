@@ -1,5 +1,3 @@
-//! Tests the metadata, siblings and updates of objects.
-
 use std::collections::BTreeSet;
 
 use cartwheel_client::testing::TestCluster;

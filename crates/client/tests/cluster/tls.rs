@@ -1,5 +1,3 @@
-//! Tests the authentication of users over TLS.
-
 use std::path::{Path, PathBuf};
 
 use cartwheel_client::testing::{ClientTls, TestCluster};
@@ -31,7 +29,6 @@ type = "default"
 bucket = "carts"
 "#;
 
-/// A directory with certificates of a test authority.
 struct CertificateDir(PathBuf);
 
 impl CertificateDir {

@@ -1,5 +1,3 @@
-//! Tests that wiping a cluster deletes everything.
-
 use cartwheel_client::testing::TestCluster;
 
 #[tokio::test]

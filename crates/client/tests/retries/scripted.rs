@@ -9,19 +9,15 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
-/// The node's reaction to a request.
 pub enum Reply {
-    /// The node sends these bytes.
     Bytes(BytesMut),
-    /// The node sends several replies.
     Several(Vec<Reply>),
     /// The node closes the connection without a response.
     Close,
-    /// The node sends the reply, and then closes the connection.
     ThenClose(Box<Reply>),
     /// The node closes the connection and the listener.
     Stop,
-    /// The node does not respond, and keeps the connection open.
+    /// The connection stays open.
     NoResponse,
 }
 
@@ -95,7 +91,7 @@ impl ScriptedNode {
         requests.iter().filter(|frame| frame.code == code).map(|frame| frame.body.clone()).collect()
     }
 
-    /// Returns the number of connections that the node has accepted.
+    /// Counts all accepted connections, including those that are closed by now.
     pub fn connections(&self) -> usize {
         *self.connections.lock().expect("whole")
     }

@@ -14,7 +14,7 @@ use crate::ring::Partition;
 use crate::storage::{StorageError, StorageOp};
 use crate::version::Digest;
 
-/// Answers the leader of an exchange. It needs no state, because each question contains everything for its answer.
+/// The server needs no state, because each question contains everything for its answer.
 #[derive(Debug)]
 pub(crate) struct ExchangeServer;
 

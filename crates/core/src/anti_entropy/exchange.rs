@@ -45,7 +45,6 @@ use crate::version::{Digest, Siblings};
 pub const LEAVES_PER_STEP: usize = 256;
 /// The maximum number of tree nodes whose hashes are compared in one message.
 pub const NODES_PER_STEP: usize = 256;
-/// The maximum number of keys that are repaired at the same time.
 const REPAIRS_PER_STEP: usize = 64;
 /// The target for the total size of the values in one repair step, in bytes. Larger steps could fill the queue of
 /// messages to a peer, which would then drop the messages of client requests.
@@ -357,7 +356,6 @@ impl Exchanges {
         usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, REPAIRS_PER_STEP)
     }
 
-    /// Starts the next step if no repair is in flight.
     fn continue_if_repaired(&mut self, cx: &mut Cx) {
         let Some(exchange) = &self.running else { return };
         if exchange.repairs.is_idle() && exchange.throttled.is_none() {

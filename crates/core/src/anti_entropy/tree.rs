@@ -24,7 +24,7 @@ const FAN_OUT: u32 = 16;
 /// The number of levels below the root. The nodes of the last level are the leaves.
 const DEPTH: u8 = 4;
 
-/// The hash of a subtree. It is 0 if the subtree is empty.
+/// An empty subtree has the hash 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TreeHash(pub u128);
 
@@ -95,7 +95,6 @@ pub struct MerkleTree {
 }
 
 impl MerkleTree {
-    /// Updates the tree after the state of `key` has changed from `before` to `after`.
     pub fn replace(&mut self, key: &Key, before: &Siblings, after: &Siblings, partitions: u32) {
         let mut key_hash = KeyHash::new(key);
         let change = key_hash.of(before) ^ key_hash.of(after);

@@ -1,4 +1,4 @@
-//! Implements a token bucket that uses whole numbers only.
+//! Limits the rate of background work, with whole numbers only.
 //!
 //! Work takes its tokens when it asks for them, even if it has to wait until they are earned. All work therefore gets its
 //! turn in the order of the requests. If it asked again after each wait, work that needs few tokens or asks more often

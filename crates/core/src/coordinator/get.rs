@@ -120,7 +120,6 @@ impl ReplicaRead {
         self.node != cx.me() && cx.env.is_unavailable(self.node)
     }
 
-    /// Returns whether the node has not replied to the last request yet.
     fn is_pending(&self) -> bool {
         self.reply.is_none() && (self.needs_state || self.digest.is_none())
     }
@@ -164,7 +163,7 @@ impl Gets {
         self.running.get(&op).map(|get| get.key.clone())
     }
 
-    /// Returns whether a get of `key` is in progress. It may still repair an outdated home.
+    /// Includes gets that have responded, because they may still repair an outdated home.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|get| get.key == *key)
     }

@@ -64,7 +64,6 @@ struct ActiveListing {
     /// The last entry in the present part or in an earlier one.
     last: Option<Entry>,
     part: PartBuilder,
-    /// This is true if the caller waits for a part.
     is_part_requested: bool,
     expires_at: Instant,
 }
@@ -411,7 +410,6 @@ impl LocalScan {
         cx.send(self.from, Message::Coverage(CoverageMessage::Answer { op: self.op, result }));
     }
 
-    /// Returns a refusal if this node cannot serve all partitions of the scan.
     fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
         let (ring, me, n) = (&cx.env.cluster.ring, cx.me(), self.n);
         let is_here = |partition: &Partition| {

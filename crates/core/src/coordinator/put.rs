@@ -71,7 +71,7 @@ pub(crate) struct Puts {
 
 #[derive(Debug)]
 struct Put {
-    /// The request. Another node can coordinate it if the disk of this node fails.
+    /// The request is kept, so that another node can coordinate it if the disk of this node fails.
     request: PutRequest,
     policy: Policy,
     /// The ring version that determined the homes.
@@ -101,7 +101,7 @@ impl Puts {
         unanswered.map(|put| put.ring).min()
     }
 
-    /// Returns whether a put of `key` is in progress. It may still send its state to other nodes.
+    /// Includes puts that have responded, because they may still send their state to other nodes.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|put| put.request.key == *key)
     }
@@ -202,7 +202,6 @@ impl Puts {
         put.rearm(cx, op, at);
     }
 
-    /// Counts the local copy, which is durable now.
     pub fn on_durable(&mut self, cx: &mut Cx, op: OpId) {
         let me = cx.me();
         let Some(put) = self.running.get_mut(&op) else { return };
@@ -485,7 +484,6 @@ impl Put {
         }
     }
 
-    /// Counts the durable copy on `node`. `me` is this node.
     fn count_copy(&mut self, me: NodeId, node: NodeId) {
         let role = if self.slots.is_home(node) { Role::Home } else { Role::Fallback };
         if let Some((replaced, sets)) = self.slots.assign_vote(node) {

@@ -60,14 +60,12 @@ impl Needs {
     }
 }
 
-/// The replies that a get needs, and the meaning of replies from homes that do not have the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct GetNeeds {
     pub needs: Needs,
     pub not_found: NotFoundRules,
 }
 
-/// The effect of "not found" replies on a get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NotFoundRules {
     pub notfound_ok: bool,
@@ -118,7 +116,7 @@ fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     Home,
-    /// A fallback: another node of the preference list, which replaces a home.
+    /// Another node of the preference list, which replaces a home.
     Fallback,
 }
 
@@ -177,7 +175,7 @@ impl Tally {
         }
     }
 
-    /// Counts `node` once more. Only a planted bug does this.
+    /// Only a planted bug calls this.
     pub fn add_vote_again(&mut self, node: NodeId) {
         self.first.by.push(node);
     }

@@ -47,7 +47,7 @@ impl<T> RecentPuts<T> {
         self.slots.get_mut(position)?.as_mut().map(|(_, _, value)| value)
     }
 
-    /// Adds a put, which must not be in the queue.
+    /// The put must not be in the queue yet.
     pub fn push(&mut self, request: RequestId, key: Key, value: T) {
         self.index.insert(self.index_entry(request, &key, self.slots.len()));
         self.slots.push_back(Some((request, key, value)));

@@ -18,7 +18,7 @@ const DOT_BYTES: u64 = 40;
 
 #[derive(Clone, Debug)]
 pub(crate) enum RequestStatus {
-    /// This node coordinates the put at present.
+    /// When the put is repeated, its caller waits for this operation too.
     Running(OpId),
     /// Too few nodes confirmed the put in time. When it is repeated, the version is sent again under the same dot.
     Tried(Dot),

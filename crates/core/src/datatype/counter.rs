@@ -50,7 +50,7 @@ pub struct Count {
 pub struct RecentRequest {
     /// The xxh3-64 hash of the request id, as 16 little-endian bytes. This must never change.
     pub request: u64,
-    /// The amount. It is 0 after the actor has subtracted the request, because another actor has also counted it.
+    /// This is 0 after the actor has subtracted the request, because another actor has also counted it.
     pub amount: i64,
 }
 
@@ -59,7 +59,7 @@ fn request_hash(request: RequestId) -> u64 {
 }
 
 impl Counter {
-    /// Returns the value of the counter, in which every request counts once.
+    /// Counts every request once, even if several actors have counted it.
     pub fn value(&self) -> i128 {
         let mut value = self.0.values().fold(0i128, |sum, count| {
             sum.saturating_add_unsigned(count.increments).saturating_sub_unsigned(count.decrements)

@@ -86,7 +86,7 @@ impl DeferredRemovals {
         }
     }
 
-    /// Returns all deferred removes, each with its missing dots.
+    /// Pairs each remove with its missing dots.
     pub(super) fn removals(&self) -> impl Iterator<Item = (VersionVector, &Removal)> {
         self.0.iter().flat_map(|(dots, removals)| {
             let dots: VersionVector = dots.iter().copied().collect();

@@ -9,11 +9,11 @@ use core::fmt;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// The lowest precision: 16 registers.
+/// This gives 16 registers.
 pub const PRECISION_MIN: u8 = 4;
-/// The highest precision: 65,536 registers with one byte each.
+/// This gives 65,536 registers with one byte each.
 pub const PRECISION_MAX: u8 = 16;
-/// The default precision, as in Riak: 16,384 registers, which give an error of 0.8 %.
+/// Riak has the same default. Its 16,384 registers give an error of 0.8 %.
 pub const PRECISION_DEFAULT: u8 = 14;
 
 /// The registers of a HyperLogLog. The hash of an element selects one of the 2^precision registers. A register contains

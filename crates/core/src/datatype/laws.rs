@@ -1,4 +1,4 @@
-//! Tests the laws of data types. The tests run random histories on three stores that sometimes exchange their states.
+//! Runs random histories on three stores that sometimes exchange their states.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -192,7 +192,7 @@ quickcheck! {
         !is_accepted || (world.records[0].siblings.versions().len() == 1 && after.clock().covers(before.clock()))
     }
 
-    /// A request counts once after any number of retries at any store.
+    /// This holds after any number of retries at any store.
     fn a_request_counts_once(steps: Vec<Step>) -> bool {
         let mut world = World::default();
         let mut counted = BTreeMap::new();

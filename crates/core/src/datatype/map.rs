@@ -10,19 +10,19 @@ use super::register::{Flag, Register};
 use super::set::Set;
 use crate::version::{Dot, VersionVector};
 
-/// A map of fields. The kind of its value is part of a field's name. A remove of a field affects only the changes that
-/// its client knew. A concurrent change to the field survives.
+/// The kind of its value is part of a field's name. A remove of a field affects only the changes that its client knew.
+/// A concurrent change to the field survives.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Map(pub BTreeMap<Field, Entry>);
 
-/// Identifies a field. Two fields with the same name are different if their kinds are different.
+/// Two fields with the same name are different if their kinds are different.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Field {
     pub name: Bytes,
     pub kind: FieldKind,
 }
 
-/// The kinds of fields, in the order in which fields with the same name are listed.
+/// Fields with the same name are listed in the order of these variants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FieldKind {
     Counter,
@@ -123,7 +123,7 @@ impl Map {
         }
     }
 
-    /// Returns the depth of nested maps, including this one.
+    /// Counts this map as one level.
     pub fn depth(&self) -> usize {
         let nested = |entry: &Entry| if let FieldValue::Map(map) = &entry.value { map.depth() } else { 0 };
         1 + self.0.values().map(nested).max().unwrap_or(0)

@@ -1,5 +1,3 @@
-//! Merges all siblings of a data type into one value.
-
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -15,7 +13,7 @@ use crate::version::{Actor, Dot, Siblings, Value, VersionVector};
 /// replaced dots.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedValue {
-    /// The merged value. `None`: there is no version of this kind, for example because the value was deleted.
+    /// `None`: there is no version of this kind, for example because the value was deleted.
     pub value: Option<Arc<DataType>>,
     /// The dots of the merged versions, including tombstones.
     merged: Vec<Dot>,

@@ -25,7 +25,7 @@ pub struct Mutation {
     pub context: Option<Context>,
 }
 
-/// The operation. It determines the kind of the data type.
+/// The variant determines the kind of the data type.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Op {
     Counter(i64),
@@ -39,14 +39,14 @@ pub enum Op {
     GSet(Vec<Bytes>),
 }
 
-/// The changes to a set. Elements are first added, then removed.
+/// Elements are first added, then removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SetOp {
     pub adds: Vec<Bytes>,
     pub removes: Vec<Bytes>,
 }
 
-/// The changes to a map. Fields are first removed, then updated in the given order.
+/// Fields are first removed, then updated in the given order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MapOp {
     pub removes: Vec<Field>,
@@ -69,16 +69,16 @@ pub enum FlagOp {
     Disable,
 }
 
-/// The reason why an operation was refused. The value has not changed.
+/// A refused operation does not change the value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Refusal {
     /// The element to remove does not exist. This is an error only without a context.
     NoElement(Bytes),
     /// The field to remove does not exist. This is an error only without a context.
     NoField(Field),
-    /// The operation nests maps too deeply.
+    /// `max` is [`DEPTH_MAX`](super::DEPTH_MAX).
     TooDeep { max: usize },
-    /// The value has too many deferred removes.
+    /// The operation would add a deferred remove beyond [`DEFERRED_MAX`](super::DEFERRED_MAX).
     TooManyDeferred { max: usize },
 }
 

@@ -46,7 +46,7 @@ impl DotStore for Register {
     }
 }
 
-/// A flag that is on or off. If an enable and a disable are concurrent, the enable wins.
+/// If an enable and a disable are concurrent, the enable wins.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Flag(pub DotSet);
 

@@ -1,4 +1,4 @@
-//! Tests operations and merges of data types with fixed examples.
+//! Tests fixed examples. `laws.rs` tests random histories.
 
 use alloc::vec::Vec;
 use alloc::{format, vec};

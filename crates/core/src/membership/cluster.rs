@@ -61,7 +61,7 @@ impl Hash for Cluster {
     }
 }
 
-/// Identifies a state: the xxh3-128 hash of its content.
+/// The xxh3-128 hash of the content of a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterDigest(pub u128);
 
@@ -95,7 +95,7 @@ impl Cluster {
         members().next().is_some() && 2 * members().filter(has_announced_itself).count() <= members().count()
     }
 
-    /// Checks whether `other` is a state of the same cluster. Only then can the two be merged.
+    /// Two states can be merged only if this returns true.
     pub fn is_same_cluster(&self, other: &Self) -> bool {
         let same_founders =
             self.founding.is_none() || other.founding.is_none() || self.founding == other.founding;
@@ -147,7 +147,7 @@ impl Cluster {
         self.is_gone(home) && homes().contains(&home)
     }
 
-    /// Checks whether `node` is an active member, which other nodes send requests to.
+    /// Checks whether other nodes send requests to `node`.
     pub fn is_active(&self, node: NodeId) -> bool {
         self.status(node).is_some_and(MemberStatus::is_active)
     }
@@ -157,7 +157,7 @@ impl Cluster {
         self.members.iter().filter(|(_, member)| !member.status.is_gone()).map(|(node, _)| *node)
     }
 
-    /// Returns the active members: those that other nodes send requests to. They are in the order of their IDs.
+    /// Returns the members that other nodes send requests to, in the order of their IDs.
     pub fn active(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.members.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| *node)
     }

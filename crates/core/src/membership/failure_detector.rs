@@ -20,7 +20,6 @@ use crate::time::Instant;
 pub(crate) struct FailureDetector(Swim);
 
 impl FailureDetector {
-    /// Creates the failure detector for the store's boot with the number `boot`.
     pub fn new(config: &Config, boot: u64, seed: [u8; 32]) -> Self {
         Self(Swim::new(config.node, boot, config.swim_interval, seed))
     }

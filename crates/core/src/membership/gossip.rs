@@ -225,7 +225,7 @@ impl Gossip {
         self.saved.fence
     }
 
-    /// Raises the fence of this node to `fence`, unless it is higher already. Gossip tells the other nodes.
+    /// Does nothing if the fence is higher already. Gossip tells the other nodes.
     pub fn raise_fence(&mut self, cx: &mut Cx, fence: u64) {
         if fence > cx.env.cluster.fence {
             self.change(cx, |cluster| cluster.fence = cluster.fence.max(fence));

@@ -87,7 +87,6 @@ fn read_op((_, message): &(NodeId, Message)) -> Option<OpId> {
     }
 }
 
-/// Returns a single version with a value of this size.
 fn siblings(value_bytes: usize) -> Siblings {
     let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 0 };
     Siblings::from_versions(alloc::vec![Version {

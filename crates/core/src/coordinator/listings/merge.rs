@@ -19,7 +19,6 @@ impl Source {
         self.is_open && self.entries.is_empty()
     }
 
-    /// Returns whether the stream has ended, and all its entries were merged.
     pub fn is_done(&self) -> bool {
         !self.is_open && self.entries.is_empty()
     }

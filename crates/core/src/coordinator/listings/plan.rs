@@ -90,7 +90,7 @@ mod tests {
     }
 
     quickcheck::quickcheck! {
-        /// Every partition is assigned to one available home. If there is none, the plan fails with that partition.
+        /// If a partition has no available home, the plan fails with that partition.
         fn every_partition_is_assigned_to_one_home(count: u64, n: u8, me: u64, down: Vec<u64>) -> bool {
             let (count, n) = (1 + count % 12, 1 + n % 5);
             let down: BTreeSet<NodeId> = down.into_iter().map(|node| NodeId(1 + node % count)).collect();

@@ -240,7 +240,7 @@ impl Slots {
         self.slots.iter().all(|slot| slot.is_settled)
     }
 
-    /// Returns whether every node has replied, so that no further votes can arrive.
+    /// Returns true if no further votes can arrive.
     pub fn have_all_replied(&self) -> bool {
         self.slots.iter().all(|slot| slot.has_replied)
     }
