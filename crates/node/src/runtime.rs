@@ -21,7 +21,7 @@ use cartwheel_core::time::{Instant, Now, WallTime};
 
 pub(crate) use machine::{JoinSet, blocking, keep_alive, peek, start_store, unique};
 
-/// Reads the clocks of the machine. The monotonic time counts from the start of this node.
+/// The monotonic time counts from the start of this node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     epoch: tokio::time::Instant,

@@ -23,8 +23,7 @@ struct PacketDelay {
     can_be_overtaken: bool,
 }
 
-/// Determines the delay of a packet on a link with these faults. `random` returns numbers between 0 and 1. `None`: the
-/// packet is lost.
+/// Returns `None` if the packet is lost. `random` returns numbers between 0 and 1.
 fn packet_delay(faults: &[LinkFault], mut random: impl FnMut() -> f64) -> Option<PacketDelay> {
     let mut packet_delay = PacketDelay { delay: Duration::ZERO, can_be_overtaken: false };
     for fault in faults {
@@ -63,7 +62,7 @@ pub struct Detour {
 }
 
 const FRAME_BYTES_MAX: usize = 2048;
-/// The maximum number of delayed frames. Further frames are lost, as in a full queue.
+/// Further frames are lost, as in a full queue.
 const DELAYED_FRAMES_MAX: usize = 100_000;
 
 impl Detour {

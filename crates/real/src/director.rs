@@ -419,7 +419,7 @@ fn index(node: u32) -> usize {
 
 const NO_DETOUR: &str = "nodes are not in namespaces of their own, or there are no TAP devices";
 
-/// Returns the average latency. It comes from many samples, because the kinds of latency have no common formula.
+/// Averages many samples, because the kinds of latency have no common formula.
 fn mean(latency: &Latency, streams: Streams) -> Duration {
     const DRAWS: u64 = 1_000;
     let mut draws = streams.stream(Component::Luck);

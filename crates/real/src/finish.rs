@@ -156,7 +156,7 @@ fn check_homes(
     Ok(())
 }
 
-/// Reads all keys. All homes store the same data, so reading from one node is enough.
+/// All homes store the same data, so reading from one node is enough.
 async fn read_all_keys(
     test_cluster: &TestCluster,
     keys: &[cartwheel_core::Key],

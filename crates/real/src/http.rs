@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 const VCLOCK: &str = "x-riak-vclock";
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
-/// The timeout for a response. It is longer than the timeouts of the node itself.
+/// This is longer than the timeouts of the node itself.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const BODY_BYTES_MAX: usize = 64 << 20;
 
@@ -29,7 +29,6 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 pub struct Outcome {
     /// The response of the node, or `None` if the connection broke before it.
     pub result: Option<Result<Answer, ClientError>>,
-    /// The request may have arrived at the node.
     pub may_have_arrived: bool,
     /// The versions that a get returned, each with its tag, which identifies its dot.
     pub versions: Vec<(WriteId, String)>,
@@ -43,7 +42,7 @@ impl Outcome {
     }
 }
 
-/// Sends a request to a node. Errors are part of the outcome.
+/// Errors are part of the outcome.
 pub async fn send(node: SocketAddr, ask: &OutgoingRequest) -> Outcome {
     let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await else {
         return Outcome::without_result(false);

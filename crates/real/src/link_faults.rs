@@ -41,7 +41,7 @@ impl LinkFaults {
         }
     }
 
-    /// Removes all faults. It returns the links that had any.
+    /// Returns the links that had faults.
     pub fn clear(&self) -> Vec<Link> {
         std::mem::take(&mut *self.lock()).into_keys().collect()
     }

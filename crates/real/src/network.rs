@@ -23,7 +23,7 @@ const HTTP_PORT: u16 = 8098;
 const PEER_PORT: u16 = 8099;
 /// The range for free ports on the loopback interface. It is below the range for outgoing connections.
 const PORTS: std::ops::Range<u16> = 14_000..18_000;
-/// A hardware address that no device uses.
+/// Packets to this hardware address are lost, which cuts a link.
 const UNUSED_HARDWARE: [u8; 6] = [0x02, 0x77, 0xff, 0xff, 0xff, 0xff];
 /// The hardware address for packets that go through this process. It is reachable through the TAP device, which itself
 /// has the address of the bridge.
@@ -54,7 +54,7 @@ impl NetworkKind {
     }
 }
 
-/// The network of one cluster. Dropping it deletes its namespaces.
+/// Dropping the network deletes its namespaces.
 #[derive(Debug)]
 pub struct Network {
     kind: NetworkKind,
@@ -65,7 +65,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates the network. Afterwards, the calling thread is in it.
+    /// Afterwards, the calling thread is in the new network.
     pub fn create(kind: NetworkKind, nodes: u32) -> Result<Self, PlayError> {
         let mut network = Self { kind, nodes, first_port: 0, faults: LinkFaults::default(), detour: None };
         match kind {

@@ -171,7 +171,7 @@ impl Node {
         }
     }
 
-    /// Deletes the data. The node must not be running.
+    /// The node must not be running.
     pub fn delete_data(&self) -> io::Result<()> {
         match fs::remove_dir_all(self.data()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -179,7 +179,7 @@ impl Node {
         }
     }
 
-    /// Copies the data. The node must not be using it.
+    /// The node must not be using its data.
     pub fn back_up(&self) -> io::Result<()> {
         let backup = self.dir.join("backup");
         if backup.exists() {
@@ -188,7 +188,7 @@ impl Node {
         copy(&self.data(), &backup)
     }
 
-    /// Replaces the data with the copy. It returns whether there was one.
+    /// Returns `false` if there is no backup.
     pub fn restore_backup(&self) -> io::Result<bool> {
         let backup = self.dir.join("backup");
         if !backup.exists() {

@@ -28,7 +28,6 @@ impl Change {
 
 #[derive(Debug, Default)]
 pub struct Operator {
-    /// The changes that are not done yet.
     pub pending: Vec<Change>,
     pub last_error: String,
 }

@@ -1,4 +1,4 @@
-//! Manages the cluster of a run: its nodes, and the network between them.
+//! Manages the nodes of a run, and the network between them.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -127,7 +127,7 @@ impl TestCluster {
     }
 }
 
-/// Creates the configuration of node `number`. The numbers start at 0.
+/// `number` counts from 0.
 fn config(scenario: &Scenario, network: &Network, number: u32) -> ConfigFile {
     let name = |number: u32| format!("n{}", number + 1);
     let founders = (0..scenario.cluster.nodes)

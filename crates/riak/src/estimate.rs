@@ -3,8 +3,7 @@
 
 use cartwheel_core::datatype::Hll;
 
-/// Returns the estimated number of distinct elements. For few elements the result is exact, except after a rare hash
-/// collision.
+/// For few elements the result is exact, except after a rare hash collision.
 pub fn estimate(hll: &Hll) -> u64 {
     let registers = hll.registers();
     let m = registers.len() as f64;

@@ -4,7 +4,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Siblings};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// Returns the tag of a version. It is the same on every node and never changes, because it is computed from the version's dot.
+/// The tag is the same on every node and never changes, because it is computed from the version's dot.
 pub fn of_version(dot: Dot) -> String {
     let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
     base62(xxh3_128(words.map(u64::to_le_bytes).as_flattened()))

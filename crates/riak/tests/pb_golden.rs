@@ -55,7 +55,7 @@ fn recorded_messages_are_unchanged_after_decoding_and_encoding() {
     assert!(read > 140, "{read} messages");
 }
 
-/// Decodes and encodes a message. It returns `None` for messages without a body and for invalid ones.
+/// Returns `None` for messages without a body and for invalid ones.
 fn reencode(code: u8, body: &Bytes) -> Option<Bytes> {
     fn reencode_as<M: Message + Default>(body: &Bytes) -> Option<Bytes> {
         Some(M::decode(body.clone()).ok()?.encode_to_vec().into())

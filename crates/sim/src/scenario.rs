@@ -35,9 +35,9 @@ pub use self::VisitAction as Deed;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The name of the scenario, which is the name of its file.
+    /// By convention, this is the name of the file without `.toml`.
     pub name: String,
-    /// The purpose of the scenario, for its readers.
+    /// The purpose of the scenario. The list of scenarios and the HTML report show it.
     pub about: String,
     /// The seed for all random choices. The command line can override it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,9 +49,9 @@ pub struct Scenario {
     /// After the cluster has converged, its nodes must find nothing to do for this time, although all keys are read.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
     pub rest: Span,
-    /// The number of nodes, and the settings of the cluster.
+    /// Only `nodes` is required in this section. All other settings have defaults.
     pub cluster: ClusterSpec,
-    /// The links between nodes, and between clients and nodes.
+    /// By default, links have a median latency of 0.5 ms, and lose no messages.
     #[serde(default)]
     pub network: NetworkSpec,
     /// The durations of reads, writes and syncs. The same settings apply to all nodes.
@@ -60,9 +60,9 @@ pub struct Scenario {
     /// The offsets and drifts of the nodes' clocks. By default, all clocks are exact.
     #[serde(default)]
     pub clock: ClockSpec,
-    /// The clients, and what they do.
+    /// The name of this section includes the kind of the workload, such as `[workload.cart]`.
     pub workload: WorkloadSpec,
-    /// The visits of the clients. If this is empty, the visits are chosen at random, as `workload` describes.
+    /// If this list is empty, the visits are chosen at random, as `workload` describes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub visit: Vec<VisitSpec>,
     /// The faults that happen at fixed times.
@@ -71,10 +71,10 @@ pub struct Scenario {
     /// The faults that happen at random times.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nemesis: Option<NemesisSpec>,
-    /// Periodic listings of all keys and buckets.
+    /// Without this section, no client lists keys or buckets while faults happen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<ListingSpec>,
-    /// The expected result. By default, no acknowledged write may be lost, and all replicas must converge.
+    /// By default, no acknowledged write may be lost, and all replicas must converge.
     #[serde(default)]
     pub expect: ExpectSpec,
     /// The planted bug that this scenario must detect. Without the bug, no promise may be broken.
@@ -86,7 +86,7 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Returns whether a node may receive an old copy of its disk.
+    /// Returns whether `restore_disk`, `start_copy` or `copy_beside` is listed, or can be drawn by the nemesis.
     pub fn may_restore_disks(&self) -> bool {
         let is_copy = |fault: &Fault| {
             matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
@@ -120,7 +120,7 @@ impl Scenario {
     }
 }
 
-/// The nodes, and the settings of the cluster.
+/// The section `[cluster]`. Its settings apply to all nodes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSpec {
@@ -145,7 +145,7 @@ pub struct ClusterSpec {
     /// If `true`, a key keeps only the version with the latest clock. This loses acknowledged writes.
     #[serde(default)]
     pub last_write_wins: bool,
-    /// The maximum duration of a client's request.
+    /// The time after which a coordinator gives up a client's request.
     #[serde(default = "millis::<1_000>")]
     pub request_timeout: Span,
     /// The time after which a fallback replaces a replica that does not reply. A coordinator must accept a forwarded put
@@ -345,14 +345,14 @@ pub struct MuseumSpec {
     pub oracles: Vec<String>,
 }
 
-/// The expected result. By default, no acknowledged write may be lost, and the replicas of each key must be equal at the
-/// end.
+/// The section `[expect]`. By default, no acknowledged write may be lost, and the replicas of each key must be equal
+/// at the end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExpectSpec {
-    /// The minimum number of lost acknowledged writes. Scenarios that study how writes are lost use this.
+    /// Only acknowledged writes count. Scenarios that study how writes are lost set this.
     pub lost_writes_min: u64,
-    /// The maximum number of lost acknowledged writes. The default is 0, or unlimited if `lost_writes_min` is set.
+    /// Only acknowledged writes count. The default is 0, or unlimited if `lost_writes_min` is set.
     pub lost_writes_max: Option<u64>,
     /// The maximum number of keys whose replicas differ at the end.
     pub diverged_keys_max: u64,

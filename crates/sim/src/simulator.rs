@@ -84,14 +84,14 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
     (simulator.report(), explicit)
 }
 
-/// The events of a simulation. Nodes are counted from 0. Events with a `start` are void after the node's next start.
+/// Nodes are counted from 0. Events with a `start` are void after the node's next start.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A message reaches its receiver.
+    /// The message is lost if its receiver is down.
     Deliver { from: u32, to: u32, message: Message },
     /// The disk executes a storage request.
     Storage { node: u32, start: u32, request: StorageRequest },
-    /// The disk has finished a sync.
+    /// Unless the sync fails, the updates that were applied before it began are now durable.
     Synced { node: u32, start: u32 },
     /// A timeout of the node may be due.
     Timer { node: u32, start: u32 },
@@ -99,7 +99,7 @@ pub(crate) enum Event {
     Request { node: u32, request: Box<ClientRequest> },
     /// A response reaches its client. `None`: the connection broke.
     Response { call: CallId, result: Option<Result<Answer, ClientError>> },
-    /// A client begins a visit.
+    /// A client begins a visit, unless the first phase has ended.
     Visit { client: usize },
     /// A client crashes, unless it has received the response to this call.
     ClientCrash { call: CallId },
@@ -111,7 +111,7 @@ pub(crate) enum Event {
     Fault { index: usize },
     /// One repetition of a repeated fault begins.
     RepeatedFault(Box<Fault>),
-    /// The nemesis injects a random fault.
+    /// The nemesis draws a fault, and the time of its next one.
     NemesisFault,
     /// A single fault ends.
     FaultEnd(FaultEnd),
@@ -129,7 +129,7 @@ pub(crate) enum Event {
     MembershipTask { task: usize, attempt: u32 },
     /// An operator makes the next attempt at changing properties.
     SettingTask { task: usize },
-    /// A client starts a listing.
+    /// The nodes take turns to run these listings, until the first phase ends.
     BeginListing,
     /// A client has processed a part of a listing, and requests the next one.
     ContinueListing { node: u32, start: u32, call: CallId },
@@ -142,7 +142,7 @@ struct Call {
     has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     expires_ns: u64,
-    /// The seed of the request. The random numbers of the response are derived from it.
+    /// The random numbers of the response are derived from this seed of the request.
     seed: EventSeed,
 }
 
@@ -553,7 +553,7 @@ impl<'a> Simulator<'a> {
         self.handle(node, Input::Client(request));
     }
 
-    /// Breaks the connection of `call`, because its node is down.
+    /// Call this if the node of `call` is down.
     fn break_connection(&mut self, call: CallId) {
         self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
         self.respond(call, None);

@@ -22,7 +22,7 @@ pub(super) struct PasswordChecks {
 /// The checks by their codes, each with the address of its client and its result.
 type Queue = BTreeMap<Vec<u8>, (IpAddr, CheckResult)>;
 
-/// The result of a check: whether the password is correct. It is `None` until the check has finished. The sender
+/// The value is `true` if the password is correct, and `None` until the check has finished. The sender
 /// disappears without a result if the check was given up.
 pub(super) type CheckResult = watch::Receiver<Option<bool>>;
 

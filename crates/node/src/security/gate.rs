@@ -276,7 +276,7 @@ impl Gate {
     }
 }
 
-/// The codes of passwords that were correct.
+/// Only correct passwords are remembered, by their codes. When the set is full, it is emptied.
 #[derive(Default)]
 struct RememberedPasswords(Mutex<BTreeSet<Vec<u8>>>);
 

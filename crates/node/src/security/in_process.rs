@@ -96,7 +96,6 @@ impl Node {
         http(&self.api, head, user).await
     }
 
-    /// Sends a request with a body, and returns the whole response.
     pub async fn http_with(&self, head: &str, body: &str) -> String {
         exchange(&self.api, head, None, body).await
     }
@@ -170,7 +169,6 @@ pub(super) fn users() -> Policy {
     policy
 }
 
-/// A client on the protocol buffers port.
 pub struct PbClient {
     stream: DuplexStream,
     read: BytesMut,
@@ -222,7 +220,6 @@ impl Outcome {
     }
 }
 
-/// Checks whether clients can send messages with this code.
 pub(super) fn is_request(code: u8) -> bool {
     let unknown = cartwheel_riak::pb::Refusal::UnknownCode(code);
     Request::read(Frame { code, body: Bytes::new() }) != Err(unknown)

@@ -17,13 +17,13 @@ pub enum SecurityRequest {
     Enable,
     Disable,
     AddUser(Role),
-    /// A request to change a user. Values that are missing here remain.
+    /// Values that are missing here keep their present state.
     AlterUser(Role),
-    /// A request to delete a user and its grants.
+    /// The user's grants are deleted too.
     DelUser(Role),
     AddGroup(Role),
     AlterGroup(Role),
-    /// A request to delete a group and its grants, and remove its members from it.
+    /// The group's grants are deleted too, and its members are removed from it.
     DelGroup(Role),
     /// A request to allow users to connect from a network, and set how they have to prove their identity.
     AddSource {
@@ -163,7 +163,6 @@ impl Draft {
         self.before.contains_key(&Entry::Group(name.to_owned()))
     }
 
-    /// Adds or changes a user or a group.
     fn set_role(
         &mut self,
         kind: fn(String) -> Entry,
@@ -283,7 +282,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Revokes permissions. Permissions that were not granted are ignored.
+    /// Ignores permissions that were not granted.
     fn revoke(&mut self, grant: &Grant) -> Result<(), String> {
         self.check_roles(&grant.roles)?;
         for entry in grant.entries()? {
@@ -326,7 +325,7 @@ impl Grant {
     }
 }
 
-/// Checks that all `names` are known. An error lists the unknown names.
+/// An error lists the unknown names.
 fn check_known<'a>(
     what: &str,
     names: impl IntoIterator<Item = &'a String>,

@@ -52,8 +52,7 @@ impl PasswordHash {
         self.iterations.get()
     }
 
-    /// Checks `password` against this hash. This takes long on purpose, so do not call it on a thread that other tasks
-    /// need.
+    /// Takes long on purpose, so do not call it on a thread that other tasks need.
     pub fn matches(&self, password: &str) -> bool {
         let Self { iterations, salt, hash } = self;
         pbkdf2::verify(PBKDF2_HMAC_SHA256, *iterations, salt, password.as_bytes(), hash).is_ok()

@@ -69,7 +69,7 @@ impl Permission {
 /// The word that stands for every bucket type in grants. No bucket type may have this name.
 const ANY: &str = "any";
 
-/// Checks whether a name stands for every bucket type, in any spelling.
+/// Accepts [`ANY`] in any spelling.
 pub(crate) fn means_any_type(name: &str) -> bool {
     name.eq_ignore_ascii_case(ANY)
 }
@@ -132,7 +132,6 @@ pub(crate) enum Grantee {
     Role(String),
 }
 
-/// The scope of a grant, or of a request.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     /// A grant with this scope applies everywhere. A request with this scope concerns no bucket.

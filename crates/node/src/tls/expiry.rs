@@ -21,7 +21,7 @@ pub struct CertificateReport {
     pub file: String,
     /// The other side of the connections for which the certificate is used: `peers` or `clients`.
     pub shown_to: String,
-    /// The time at which the certificate expires, in seconds since 1970.
+    /// The time is in seconds since 1970.
     pub expires: i64,
     /// The number is negative if the certificate has expired.
     pub days_left: i64,

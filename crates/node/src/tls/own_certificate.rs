@@ -12,7 +12,7 @@ use rustls::{CertificateError, Error};
 use super::Proof;
 use super::error_text::describe_refusal;
 
-/// The certificate that this node shows to its peers, and what they use to check it.
+/// The certificate that this node shows to its peers, with verifiers like theirs.
 pub(super) struct OwnCertificate {
     pub node: String,
     pub path: PathBuf,

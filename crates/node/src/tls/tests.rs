@@ -12,7 +12,6 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{Proof, Transport};
 use crate::config::PeerTls;
 
-/// A certificate authority, with a directory for the certificates.
 struct Authority {
     dir: TempDir,
     issuer: Issuer<'static, KeyPair>,

@@ -1,4 +1,4 @@
-//! Data types in the JSON format of Riak's HTTP API: decodes operations and encodes values.
+//! Decodes the operations and encodes the values of data types, in the JSON format of Riak's HTTP API.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

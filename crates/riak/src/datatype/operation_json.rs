@@ -4,7 +4,7 @@ use serde::de::value::SeqAccessDeserializer;
 use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::Value;
 
-/// The JSON of an operation. An object keeps several fields with the same name, because all of these changes count.
+/// An object keeps several fields with the same name, because all of these changes count.
 pub enum OperationJson {
     /// The fields, in the order in which the client has sent them.
     Object(Vec<(String, OperationJson)>),

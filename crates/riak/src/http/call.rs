@@ -24,14 +24,13 @@ pub struct Defaults {
     pub n: u8,
 }
 
-/// The head of a request, with its parsed query string.
 pub(super) struct Head<'a> {
     pub method: &'a Method,
     pub headers: &'a HeaderMap,
     pub query: Query<'a>,
 }
 
-/// A parsed request. Puts, and changes of data types and properties, need the body.
+/// Puts, and changes of data types and properties, also need the body of the request.
 #[derive(Clone, Debug)]
 pub enum Call {
     Ping,

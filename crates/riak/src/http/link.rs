@@ -34,8 +34,8 @@ impl PathForm {
     }
 }
 
-/// Parses a `Link` header. Each response also has a link to its bucket (`rel="up"`), which clients may send back. It is not a
-/// link of the value, so it is skipped.
+/// Skips the link to the bucket (`rel="up"`). Each response has one, and clients may send it back, but it is not a
+/// link of the value.
 pub(super) fn parse(header: &str) -> Result<Vec<Link>, Refusal> {
     let mut links = Vec::new();
     for item in header.split(',').map(str::trim).filter(|item| !item.is_empty()) {

@@ -71,7 +71,7 @@ impl Put {
         }
     }
 
-    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the same key.
+    /// If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),

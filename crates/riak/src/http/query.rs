@@ -8,7 +8,7 @@ use super::call::Defaults;
 use super::refusal::Refusal;
 use crate::quorum;
 
-/// The parameters of a query string. If a parameter occurs twice, the first one counts.
+/// If a parameter occurs twice, the first one counts.
 pub(super) struct Query<'a> {
     parameters: Vec<(String, String)>,
     pub defaults: &'a Defaults,

@@ -4,7 +4,7 @@ use http::StatusCode;
 
 use crate::props::PropertyError;
 
-/// The reason why a request was refused. Nothing was done.
+/// A refused request has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("The requested document was not found on this server.")]

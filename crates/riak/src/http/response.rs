@@ -59,7 +59,6 @@ pub(super) fn vary_encoding(mut response: Response) -> Response {
     response
 }
 
-/// Returns the response with another header.
 pub(super) fn with(mut response: Response, name: HeaderName, value: &[u8]) -> Response {
     set(&mut response, name, value);
     response

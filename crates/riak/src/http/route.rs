@@ -17,15 +17,15 @@ pub(super) enum Route {
     /// A bucket by its older path: its properties, its keys, or a new key.
     OldBucket(BucketPath),
     Object(BucketPath, Vec<u8>),
-    /// A data type. `None`: the node generates the key.
+    /// `None`: the node generates the key.
     DataType(BucketPath, Option<Vec<u8>>),
     /// One of Riak's older counters.
     Counter(BucketPath, Vec<u8>),
     Props(BucketPath),
     TypeProps(Vec<u8>),
-    /// The buckets of a type.
+    /// The field is the bucket type.
     Buckets(Vec<u8>),
-    /// A secondary index of a bucket: its name, and one or two values.
+    /// The bucket, the name of the index, and one or two values.
     Index(BucketPath, Vec<u8>, Vec<Vec<u8>>),
 }
 

@@ -135,7 +135,7 @@ impl DtUpdate {
         self.op.value_bytes()
     }
 
-    /// Returns the key to change. If the node has to generate the key, retries of the same `request` get the same key.
+    /// If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),

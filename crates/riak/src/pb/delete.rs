@@ -1,4 +1,4 @@
-//! Deletes keys. The node writes a tombstone, like any other value.
+//! Converts a delete request to the write of a tombstone, which is stored like any other value.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use super::refusal::Refusal;
 use super::versions;
 use crate::http::Defaults;
 
-/// A request to delete a key. If the client sends no context, the node has to read the key first, as for HTTP.
+/// If the client sends no context, the node has to read the key first, as for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delete {
     pub key: Key,

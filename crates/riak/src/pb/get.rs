@@ -1,4 +1,4 @@
-//! Reads keys.
+//! Converts get requests to operations of the core, and the core's answers to responses.
 
 use std::time::Duration;
 
@@ -67,7 +67,7 @@ impl Get {
     }
 }
 
-/// Parses a timeout. Zero has already expired: it does not mean that there is no limit.
+/// A timeout of zero has already expired: it does not mean that there is no limit.
 pub(super) fn timeout(millis: Option<u32>) -> Result<Option<Duration>, Refusal> {
     match millis {
         Some(0) => Err(Refusal::TimedOut),

@@ -21,12 +21,12 @@ pub fn key_of(bucket_type: Option<&[u8]>, bucket: &[u8], key: &[u8]) -> Result<K
     if cartwheel_wire::key_fits(&key) { Ok(key) } else { Err(Refusal::KeyTooLong) }
 }
 
-/// Generates a key in `bucket`. Retries of the same `request` get the same key.
+/// Retries of the same `request` get the same key.
 pub(super) fn generate_key(bucket: &Bucket, request: RequestId) -> Result<Key, Refusal> {
     key_of(Some(&bucket.bucket_type), &bucket.name, vtag::key_for(request).as_bytes())
 }
 
-/// Returns the bucket of a request, without checking its name.
+/// Does not check the name of the bucket.
 pub fn bucket_of(bucket_type: Option<&[u8]>, bucket: &[u8]) -> Bucket {
     Bucket { bucket_type: bucket_type.unwrap_or(Key::DEFAULT_TYPE).to_vec(), name: bucket.to_vec() }
 }

@@ -71,7 +71,7 @@ impl Put {
         }
     }
 
-    /// Returns the key to write. If the node has to generate the key, retries of the same `request` get the same key.
+    /// If the node has to generate the key, retries of the same `request` get the same key.
     pub fn key(&self, request: RequestId) -> Result<Key, Refusal> {
         match &self.key {
             Some(key) => Ok(key.clone()),
@@ -99,8 +99,8 @@ impl Put {
     }
 }
 
-/// Returns the condition of a put. The client's context alone is not a condition. If both conditions are set, the
-/// stronger one counts: the key must not exist.
+/// The client's context alone is not a condition. If both conditions are set, the stronger one counts: the key must
+/// not exist.
 fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
     match (request.if_none_match, request.if_not_modified) {
         (Some(true), _) => Some(Condition::NoneMatch),

@@ -10,7 +10,7 @@ const QUORUM: u32 = u32::MAX - 2;
 const ALL: u32 = u32::MAX - 3;
 const DEFAULT: u32 = u32::MAX - 4;
 
-/// Decodes a quorum. It returns `None` for numbers that exceed the N of any cluster.
+/// Returns `None` for numbers that exceed the N of any cluster.
 pub fn quorum_of(code: u32) -> Option<Quorum> {
     Some(match code {
         ONE => Quorum::One,

@@ -9,7 +9,7 @@ use super::message::RpbErrorResp;
 use crate::content::ContentError;
 use crate::index_entry::IndexEntryError;
 
-/// The reason why a request was refused. Its text is the error message for the client.
+/// The text of a refusal is the error message for the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     #[error("Unknown message code: {0}")]

@@ -1,4 +1,4 @@
-//! Decodes requests.
+//! Chooses the type of a frame's message by its code, and decodes the message.
 
 use bytes::Bytes;
 use prost::Message;

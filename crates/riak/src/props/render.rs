@@ -12,7 +12,7 @@ pub struct OwnerProps {
     /// The properties that were set. For a bucket, its own properties override those of its type.
     pub props: Props,
     pub effective_props: EffectiveProps,
-    /// This is true if the bucket type is active, so that clients can use it. The default type ignores this field.
+    /// Clients can only use an active bucket type. The default type ignores this field.
     pub is_active: bool,
     /// The member that is reported as Riak's claimant. The default type ignores this field.
     pub claimant: String,

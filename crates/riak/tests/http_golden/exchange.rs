@@ -77,7 +77,7 @@ impl Exchange {
         replaced.translate(&self.request_body)
     }
 
-    /// Compares our response with Riak's. It returns a description of the difference.
+    /// An error describes how our response differs from Riak's.
     pub fn compare(&self, response: &Response, replaced: &mut ReplacedValues) -> Result<(), String> {
         let ours: BTreeMap<String, String> = response
             .headers()

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use cartwheel_riak::pb::frame::Frame;
 
-/// A recorded request with its response.
 #[derive(Debug)]
 pub struct Exchange {
     pub name: String,

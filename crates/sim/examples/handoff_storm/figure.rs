@@ -15,7 +15,6 @@ const LEFT: f64 = 74.0;
 const RIGHT: f64 = 24.0;
 const SECONDS: f64 = 75.0;
 
-/// The values of one run at one time, for both panels.
 #[derive(Clone, Copy, Debug)]
 pub struct Point {
     pub seconds: f64,
@@ -23,7 +22,6 @@ pub struct Point {
     pub records_per_second: f64,
 }
 
-/// One panel: its position, its axis and its title.
 struct Panel {
     top: f64,
     height: f64,
@@ -70,7 +68,6 @@ impl Panel {
     }
 }
 
-/// Returns the figure as an SVG document.
 pub fn draw(unthrottled: &[Point], throttled: &[Point]) -> String {
     let mut svg = format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {WIDTH} {HEIGHT}\" role=\"img\" \
@@ -116,7 +113,6 @@ fn legend(svg: &mut String) {
     }
 }
 
-/// Marks the time in which the home is down.
 fn mark_downtime(svg: &mut String) {
     let (from, to) = (x(DOWN_MS as f64 / 1_000.0), x(UP_MS as f64 / 1_000.0));
     for panel in [&P99, &BACKGROUND] {

@@ -118,7 +118,7 @@ impl Scenario {
         positive("nemesis.lasts", nemesis.lasts)
     }
 
-    /// Checks one fault. The key of an error is relative to the fault.
+    /// The key of an error is relative to the fault.
     fn check_fault(&self, fault: &Fault) -> Result<(), (String, String)> {
         let wrong = |key: &str, message: String| Err((key.to_owned(), message));
         let nodes = self.cluster.nodes + self.cluster.spares;
@@ -169,7 +169,7 @@ impl Scenario {
     }
 }
 
-/// Checks that `value` is in `range`. `limit` names the setting that determines the end of the range.
+/// `limit` names the setting that determines the end of the range.
 pub(super) fn check_range(
     key: &str,
     value: u32,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
 
-/// Counters of events. Scenario files use these names.
+/// Scenario files and reports spell these names in snake case, such as `hints_refused`.
 #[allow(missing_docs, reason = "the other names say what is counted")]
 #[derive(
     VariantArray, Display, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -33,7 +33,6 @@ pub enum Counter {
     /// A crash lost updates that had been applied but not synced.
     UnsyncedUpdatesLost,
     Partitions,
-    /// A link failed in one direction.
     OneWayCuts,
     /// Some pairs of nodes could no longer communicate.
     PartialPartitions,
@@ -47,7 +46,6 @@ pub enum Counter {
     DiskRestores,
     /// A second process was started on a copy of a running node's disk.
     CopiesBeside,
-    /// A key vanished from a disk.
     KeyWipes,
     CorruptRecords,
     ClockJumps,
@@ -128,7 +126,7 @@ pub enum Counter {
 }
 
 impl Counter {
-    /// All counters. Campaigns use them as the rare events that a run can reach.
+    /// Campaigns use these as the rare events that a run can reach.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
     /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
     pub const FAULTS: [Self; 38] = [

@@ -51,7 +51,7 @@ pub enum Fault {
         #[serde(alias = "keys")]
         carts: Vec<u32>,
     },
-    /// A network partition: the nodes in `side` cannot communicate with all others.
+    /// The nodes in `side` cannot communicate with any of the others.
     Partition { at: Span, lasts: Span, side: Vec<u32> },
     /// Messages in one direction are lost. The other direction works.
     OneWay { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
@@ -59,7 +59,7 @@ pub enum Fault {
     PartialPartition { at: Span, lasts: Span, pairs: Vec<[u32; 2]> },
     /// Replies to reads and writes are lost. All other messages arrive.
     DropAcks { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32> },
-    /// A slow node: messages between this node and the others take `factor` times as long.
+    /// Messages between this node and the others take `factor` times as long.
     SlowNode { at: Span, lasts: Span, node: u32, factor: u32 },
     /// `percent` of the messages are late, by `by` on average, as on a connection that has to resend data.
     LateLink { at: Span, lasts: Span, from: Vec<u32>, to: Vec<u32>, percent: u32, by: Span },
@@ -86,7 +86,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// Some reads fail with I/O errors.
+    /// The errors are temporary: the records stay intact on the disk.
     ReadErrors {
         at: Span,
         lasts: Span,
@@ -94,7 +94,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// Some writes fail with I/O errors. A failed write changes nothing.
+    /// A write that fails with an I/O error changes nothing.
     WriteErrors {
         at: Span,
         lasts: Span,
@@ -102,7 +102,7 @@ pub enum Fault {
         #[serde(default = "count::<1>")]
         one_in: u32,
     },
-    /// The disk is full: reads work, but no write does, not even a deletion.
+    /// Reads work, but no write does, not even a deletion.
     DiskFull { at: Span, lasts: Span, node: u32 },
     /// A wall clock jumps by this many milliseconds. A negative value sets the clock back.
     ClockJump { at: Span, node: u32, by_ms: i64 },
@@ -149,9 +149,9 @@ pub enum Fault {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeStep {
-    /// The operator creates the type, which is not active yet.
+    /// The new type is not active yet.
     Create,
-    /// The operator activates the type. This cannot be undone.
+    /// This step cannot be undone.
     Activate,
     /// The operator changes the properties of an existing type.
     Update,
@@ -165,36 +165,36 @@ pub enum DiskDamage {
     Page,
     /// A whole file of the store's journal.
     Segment,
-    /// The file that contains the boot number.
+    /// The count of boots starts again at 0, and the store knows that it has lost data.
     BootFile,
-    /// The file that contains the cluster's state.
+    /// The node restarts without a saved state of the cluster.
     ClusterFile,
 }
 
 impl Fault {
-    /// Returns the name of the fault in scenario files.
+    /// Returns the variant's name as scenario files spell it, such as `wipe_disk`.
     pub fn name(&self) -> &'static str {
         self.into()
     }
 
-    /// Returns the time at which the fault begins.
+    /// Returns the time from the start of the run to the beginning of the fault.
     pub fn at(&self) -> Span {
         *self.clone().times().0
     }
 
-    /// Returns the same fault with another time.
+    /// Moves the beginning of the fault to `when`. Its duration stays the same.
     #[must_use]
     pub fn struck_at(mut self, when: Span) -> Self {
         *self.times().0 = when;
         self
     }
 
-    /// Returns the duration of the fault, or `None` if it has none.
+    /// Returns `None` for a fault without a duration, such as a clock jump or `join`.
     pub fn lasts_mut(&mut self) -> Option<&mut Span> {
         self.times().1
     }
 
-    /// Returns the time and the duration of the fault.
+    /// Returns the fields `at` and `lasts`.
     fn times(&mut self) -> (&mut Span, Option<&mut Span>) {
         match self {
             Self::Crash { at, lasts, .. }
@@ -313,7 +313,7 @@ impl Fault {
         }
     }
 
-    /// Returns all nodes that the fault names.
+    /// Returns the numbers of the named nodes, counted from 1. A number can occur twice. A rolling restart names none.
     pub fn nodes(&self) -> Vec<u32> {
         let node_list = RefCell::new(Vec::new());
         self.clone().retain_nodes(|node| {
@@ -327,7 +327,7 @@ impl Fault {
 /// Defines the faults that the nemesis can draw. Each has a kind, and a weight with the name of the fault.
 macro_rules! random_faults {
     ($($kind:ident $weight:ident,)*) => {
-        /// Faults at random times, within the fault budget: what the cluster must survive with its N, R and W.
+        /// Faults at random times. They stay within the budget that the cluster must survive with its N, R and W.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         pub struct NemesisSpec {

@@ -37,7 +37,7 @@ pub enum Latency {
     Histogram { buckets: Vec<Bucket> },
 }
 
-/// One part of a [`Latency::Mixture`].
+/// A [`Latency::Mixture`] draws from each share in proportion to its weight.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Share {
@@ -45,23 +45,22 @@ pub struct Share {
     pub latency: Latency,
 }
 
-/// One bucket of a [`Latency::Histogram`].
+/// A [`Latency::Histogram`] draws from each bucket in proportion to its count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Bucket {
     /// The longest duration in this bucket. The bucket begins above the limit of the bucket before it.
     pub up_to: Span,
-    /// The number of recorded samples in this bucket.
     pub count: u64,
 }
 
 impl Latency {
-    /// Checks the distribution of the setting `key`.
+    /// `key` is the name of the setting, for the error.
     pub(super) fn check(&self, key: &str) -> Result<(), (String, String)> {
         self.problem().map_or(Ok(()), |(name, message)| Err((format!("{key}.{name}"), message)))
     }
 
-    /// Checks the parameters. It returns the name of a wrong setting, and a message that says what is allowed.
+    /// Returns the name of a wrong parameter, and a message that says what is allowed.
     fn problem(&self) -> Option<(&'static str, String)> {
         match self {
             Self::LogNormal { sigma, .. } if !(0.0..=3.0).contains(sigma) => {

@@ -9,7 +9,7 @@ use cartwheel_toml::{Mistake, find_line};
 
 use super::Scenario;
 
-/// A mistake in a scenario file, described in one line.
+/// The error is printed as `FILE:LINE: KEY: MESSAGE`. The line and the key are omitted if they are unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct ScenarioError {
     file: String,
@@ -56,7 +56,6 @@ impl Scenario {
         Ok(scenario)
     }
 
-    /// Reads `text`, without [`Self::check`].
     pub(super) fn parse_unchecked(file: &str, text: &str) -> Result<Self, ScenarioError> {
         cartwheel_toml::parse(text).map_err(|mistake| {
             let (line, key, message) = match mistake {

@@ -32,7 +32,7 @@ impl Span {
         u64::try_from(self.0.as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Converts to the type of the standard library.
+    /// Returns the exact value. Unlike [`Self::ns`], it has no limit of 64 bits.
     pub const fn duration(self) -> Duration {
         self.0
     }
@@ -114,7 +114,7 @@ impl<'de> Deserialize<'de> for TargetSpec {
 pub struct Chance(pub(crate) u64);
 
 impl Chance {
-    /// The probability of an event that cannot happen.
+    /// The probability 0, which is also the default.
     pub const NEVER: Self = Self(0);
 
     /// Converts a probability from 0 to 1. It returns `None` for all other numbers.
@@ -124,7 +124,7 @@ impl Chance {
     }
 }
 
-/// A probability between 0 and 1.
+/// Scenario files write a probability as a number from 0 to 1. The default is 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, PartialOrd)]
 pub struct Probability(f64, Chance);
 
@@ -134,7 +134,7 @@ impl Probability {
         Chance::from_probability(value).map(|chance| Self(value, chance))
     }
 
-    /// Returns the probability as a number from 0 to 1.
+    /// Returns the number from 0 to 1 as it was given, without the rounding of [`Self::chance`].
     pub const fn value(self) -> f64 {
         self.0
     }

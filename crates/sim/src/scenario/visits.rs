@@ -11,12 +11,12 @@ use super::{Span, count, equals};
 pub struct VisitSpec {
     /// The time at which the visit is due, counted from the start of the run.
     pub at: Span,
-    /// The number of the client, counted from 1.
+    /// Clients are counted from 1.
     pub client: u32,
-    /// The number of the cart, or other key, counted from 0.
+    /// Keys are counted from 0. This field also names the keys of workloads without carts.
     #[serde(alias = "key")]
     pub cart: u32,
-    /// The action of the visit. The default is `add`.
+    /// The default is `add`.
     #[serde(default)]
     pub does: VisitAction,
     /// The number of the item to remove, counted from 0. The items are sorted, oldest first.
@@ -25,10 +25,10 @@ pub struct VisitSpec {
     /// The number of keys that a `read` visit reads, beginning with `cart`.
     #[serde(default = "count::<1>", skip_serializing_if = "equals::<1>")]
     pub reads: u32,
-    /// The request that reads the key. Blind visits have none.
+    /// Blind visits have no read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read: Option<RequestSpec>,
-    /// The request that writes the key. The default is the same as `read`.
+    /// The default is the same as `read`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write: Option<RequestSpec>,
 }
@@ -53,7 +53,7 @@ pub enum VisitAction {
 }
 
 impl VisitAction {
-    /// Returns whether the visit begins with a read.
+    /// Returns `false` only for `AddBlindly` and `Update`.
     pub fn reads_first(self) -> bool {
         !matches!(self, Self::AddBlindly | Self::Update)
     }
@@ -76,7 +76,7 @@ pub struct RequestSpec {
     pub crash: Option<CrashSpec>,
 }
 
-/// The crash and restart of a client.
+/// A crash of the client, not of a node, during a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CrashSpec {
@@ -101,7 +101,7 @@ impl VisitSpec {
         self.read.iter_mut().chain(self.write.iter_mut())
     }
 
-    /// Returns the nodes in all requests of this visit.
+    /// Returns the node of each listed request, and the node of its repetition after a crash.
     pub fn nodes(&self) -> impl Iterator<Item = u32> {
         let requests = self.read.iter().chain(self.write.iter());
         requests.flat_map(|request| [Some(request.node), request.crash.map(|crash| crash.node)]).flatten()

@@ -7,24 +7,24 @@ use serde::{Deserialize, Serialize};
 use super::checks::check_range;
 use super::{Latency, Probability};
 
-/// The maximum number of clients, and of keys.
+/// This limit applies to clients and to keys.
 const COUNT_MAX: u32 = 1_000_000;
 
 /// The clients of a scenario. In a file, the section has the name of the kind, such as `[workload.cart]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(try_from = "file::File", into = "file::File")]
 pub struct WorkloadSpec {
-    /// The kind of the workload, which determines what a visit does.
+    /// The kind determines what a visit does.
     pub kind: KindSpec,
-    /// The number of clients. Each client has one request at a time.
+    /// Each client has one request at a time.
     pub clients: u32,
-    /// The number of keys, which all clients share.
+    /// All clients share these keys.
     pub keys: u32,
-    /// The number of buckets. The keys are distributed evenly over them.
+    /// The keys are distributed evenly over this many buckets.
     pub buckets: u32,
     /// The timing of the visits: a closed or an open loop.
     pub arrivals: ArrivalSpec,
-    /// The popularity of the keys. `None` stands for the default of the workload's kind.
+    /// `None` stands for the default of the workload's kind.
     pub popularity: Option<PopularitySpec>,
     /// The probability that a visit deletes the key, with the context that it has read.
     pub delete: Probability,
@@ -47,11 +47,11 @@ pub enum KindSpec {
     /// Shopping carts (section 4.4 of the Dynamo paper). A visit reads the cart, merges its versions by union, adds or
     /// removes an item, and writes the cart back. With the probability `blind`, it adds an item without reading first.
     Cart { remove: Probability, blind: Probability },
-    /// Registers. A visit puts a new value without reading first.
+    /// A visit puts a new value without reading first.
     Registers { read: Probability },
-    /// Counters. A visit reads the key, unites the increments of all versions, adds one, and writes them back.
+    /// A visit reads the key, unites the increments of all versions, adds one, and writes them back.
     Counters { read: Probability },
-    /// Data types. A visit changes a value without reading first, with a request that counts once even if it is
+    /// A visit changes a value without reading first, with a request that counts once even if it is
     /// repeated. Or it reads the value, and removes something from it with the context.
     DataTypes { of: TypeSpec, read: Probability, remove: Probability },
     /// One of the core workloads of YCSB. A scan reads at most `scan_max` keys.
@@ -141,7 +141,7 @@ impl PopularitySpec {
 }
 
 impl KindSpec {
-    /// Returns the name of this kind in scenario files.
+    /// Returns the word after `workload.` in the heading of the section, such as `cart`.
     pub fn name(&self) -> &'static str {
         self.names()[0]
     }
@@ -151,7 +151,7 @@ impl KindSpec {
         if let Self::Cart { .. } = self { "carts" } else { "keys" }
     }
 
-    /// Returns the name of the bucket with this number.
+    /// Returns a name such as `carts` for bucket 0, and `carts-1` for bucket 1.
     pub fn bucket(&self, number: u32) -> String {
         let name = self.names()[1];
         if number == 0 { name.to_owned() } else { format!("{name}-{number}") }
@@ -189,7 +189,7 @@ impl WorkloadSpec {
         self.popularity.clone().unwrap_or_else(|| self.kind.default_popularity())
     }
 
-    /// Checks the workload. An error consists of the key, and a message with the allowed values.
+    /// An error consists of the key, and a message with the allowed values.
     pub(super) fn check(&self) -> Result<(), (String, String)> {
         let section = format!("workload.{}", self.kind.name());
         let wrong = |key: &str, message: String| Err((format!("{section}.{key}"), message));

@@ -9,7 +9,6 @@ use super::super::hash_password;
 use super::super::policy::Method;
 use super::*;
 
-/// A cluster whose operators run commands.
 struct TestCluster(Cluster);
 
 impl TestCluster {

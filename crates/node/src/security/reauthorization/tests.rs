@@ -25,7 +25,7 @@ fn listing() -> Policy {
     policy
 }
 
-/// A change of the policy, and its name.
+/// The text names the change.
 type PolicyChange = (&'static str, fn(&mut Policy));
 
 /// Returns the changes that can happen between two parts of a listing.

@@ -6,7 +6,7 @@ use crate::pb::code;
 use crate::pb::message::{self as pb, CounterOp, DtOp, FlagOp, MapField, MapFieldType, MapUpdate};
 use crate::pb::refusal::Refusal;
 
-/// Decodes the operation. If the message contains several, the first one counts.
+/// If the message contains several operations, the first one counts.
 pub(super) fn decode(message: DtOp) -> Result<Op, Refusal> {
     match message {
         DtOp { counter_op: Some(op), .. } => Ok(Op::Counter(amount(&op))),

@@ -7,7 +7,6 @@ use prost::{Enumeration, Message};
 pub struct RpbListBucketsReq {
     #[prost(uint32, optional, tag = "1")]
     pub timeout: Option<u32>,
-    /// This is true if the response is a stream.
     #[prost(bool, optional, tag = "2")]
     pub stream: Option<bool>,
     #[prost(bytes = "bytes", optional, tag = "3")]

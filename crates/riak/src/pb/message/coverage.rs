@@ -31,7 +31,7 @@ pub struct RpbBucketKeyPreflistItem {
     pub primary: bool,
 }
 
-/// Requests a coverage plan, which splits a query of all data into parts.
+/// A coverage plan splits a query of all data into parts.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RpbCoverageReq {
     #[prost(bytes = "bytes", optional, tag = "1")]
