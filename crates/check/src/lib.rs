@@ -29,23 +29,23 @@ pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
 pub use supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 pub use verdict::{DivergedKey, Explanations, LostWrite, Verdict, check_history};
 
-/// The former name of [`LostWrite`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `LostWrite`")]
 pub type Lost = LostWrite;
 
-/// The former name of [`SupersededVersion`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `SupersededVersion`")]
 pub type Superseded = SupersededVersion;
 
-/// The former name of [`DivergedKey`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `DivergedKey`")]
 pub type Diverged = DivergedKey;
 
-/// The former name of [`Explanations`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `Explanations`")]
 pub type Insight<'a> = Explanations<'a>;
 
-/// This is the former name of [`check_history`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `check_history`")]
 pub fn judge(history: &History, copies: &Copies, insight: &Explanations) -> Verdict {
     check_history(history, copies, insight)

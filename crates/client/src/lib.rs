@@ -110,6 +110,6 @@ pub use tls::Tls;
 #[deprecated(note = "use `UnmetCondition`")]
 pub use error::UnmetCondition as Unmet;
 
-/// The former name of [`PutResponse`].
+#[allow(missing_docs, reason = "the note names the replacement")]
 #[deprecated(note = "renamed to `PutResponse`")]
 pub type Written = PutResponse;

@@ -32,7 +32,7 @@ pub use fields::is_json;
 pub use get::Get;
 pub use header_name::spell_header_name;
 pub use index::Index;
-pub use listing::{List, ListTarget, ResponseForm};
+pub use listing::{ListRequest, ListTarget, ResponseForm};
 pub use props::{BucketProps, PropsVerb};
 pub use put::Put;
 pub use refusal::Refusal;

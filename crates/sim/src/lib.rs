@@ -10,9 +10,8 @@
 //! - `views` contains what a run leaves for people and for other tools: a [`report`], a [`trace`], a
 //!   [`replay`](mod@replay).
 
-#![warn(missing_docs)]
-
 mod former_names;
+#[warn(missing_docs)]
 pub mod scenario;
 mod simulator;
 mod views;
@@ -25,10 +24,8 @@ pub use views::report::Report;
 pub use views::timeline::TimelineEntry;
 pub use views::{replay, report, trace};
 
-/// The former name of [`NodeEvent`].
 #[deprecated(note = "renamed to `NodeEvent`")]
 pub use self::NodeEvent as Lived;
 
-/// The former name of [`TimelineEntry`].
 #[deprecated(note = "renamed to `TimelineEntry`")]
 pub type Moment = TimelineEntry;

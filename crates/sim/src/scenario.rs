@@ -27,7 +27,6 @@ pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
 pub use workload::{ArrivalSpec, KindSpec, Mix, PopularitySpec, TypeSpec, WorkloadSpec};
 
-/// The former name of [`VisitAction`].
 #[deprecated(note = "renamed to `VisitAction`")]
 pub use self::VisitAction as Deed;
 

@@ -2,7 +2,7 @@
 //! nodes are still searching.
 
 use cartwheel_core::coverage::{CoverageError, Entry};
-use cartwheel_riak::http::{Index, List, Refusal, ResponseForm};
+use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
 use cartwheel_riak::props::OwnerProps;
 
 use super::RequestFailure;
@@ -16,7 +16,7 @@ use crate::security::{Denial, Reauthorization};
 impl ClientApi {
     pub(super) async fn list(
         &self,
-        list: List,
+        list: ListRequest,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
         if list.form == ResponseForm::Nothing {
@@ -84,7 +84,7 @@ fn too_long() -> RequestFailure {
 }
 
 async fn send_list(
-    list: List,
+    list: ListRequest,
     props: Option<OwnerProps>,
     mut parts: ListingParts,
     first: Option<Result<Vec<Entry>, CoverageError>>,

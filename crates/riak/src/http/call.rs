@@ -9,7 +9,7 @@ use super::datatype::{Api, DataType};
 use super::delete::Delete;
 use super::get::Get;
 use super::index::Index;
-use super::listing::{List, ListTarget};
+use super::listing::{ListRequest, ListTarget};
 use super::props::BucketProps;
 use super::put::Put;
 use super::query::Query;
@@ -40,7 +40,7 @@ pub enum Call {
     Delete(Delete),
     DataType(DataType),
     Props(BucketProps),
-    List(List),
+    List(ListRequest),
     Index(Box<Index>),
 }
 
@@ -61,9 +61,11 @@ impl Call {
                 Self::Props(BucketProps::parse(Owner::Bucket(path.bucket), head)?)
             }
             (Route::OldBucket(path), _) => Self::show_old_bucket(path.bucket, head)?,
-            (Route::Bucket(path), _) => Self::List(List::parse(ListTarget::Keys(path.bucket), None, head)?),
+            (Route::Bucket(path), _) => {
+                Self::List(ListRequest::parse(ListTarget::Keys(path.bucket), None, head)?)
+            }
             (Route::Buckets(bucket_type), _) => {
-                Self::List(List::parse(ListTarget::Buckets(bucket_type), None, head)?)
+                Self::List(ListRequest::parse(ListTarget::Buckets(bucket_type), None, head)?)
             }
             (Route::Index(path, field, values), _) => {
                 Self::Index(Box::new(Index::parse(path.bucket, &field, values, head)?))
@@ -89,7 +91,7 @@ impl Call {
         };
         match (head.query.text("keys"), props) {
             (Some("true" | "stream"), props) => {
-                Ok(Self::List(List::parse(ListTarget::Keys(bucket), props, head)?))
+                Ok(Self::List(ListRequest::parse(ListTarget::Keys(bucket), props, head)?))
             }
             (_, Some(props)) => Ok(Self::Props(props)),
             (_, None) => Err(Refusal::NoSuchPage),

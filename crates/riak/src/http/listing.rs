@@ -39,7 +39,7 @@ pub enum ResponseForm {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct List {
+pub struct ListRequest {
     pub target: ListTarget,
     pub form: ResponseForm,
     timeout: Option<Duration>,
@@ -48,7 +48,7 @@ pub struct List {
     pub props: Option<BucketProps>,
 }
 
-impl List {
+impl ListRequest {
     pub(super) fn parse(
         target: ListTarget,
         props: Option<BucketProps>,
@@ -150,7 +150,7 @@ mod tests {
     use super::*;
     use crate::http::Defaults;
 
-    fn list(target: &str) -> Result<List, Refusal> {
+    fn list(target: &str) -> Result<ListRequest, Refusal> {
         let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();
         match super::super::Call::parse(&head, &Defaults { n: 3 }) {
             Ok(super::super::Call::List(list)) => Ok(list),

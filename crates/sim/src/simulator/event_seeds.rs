@@ -24,7 +24,6 @@ pub enum EventPlace {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "as the names of storage requests")]
 pub enum DiskWork {
     Read,
     Write,

@@ -8,7 +8,6 @@ use crate::scenario::Scenario;
 use crate::views::report::Report;
 
 /// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
-#[allow(missing_docs, reason = "the fields are described above")]
 #[derive(Clone, Copy, Debug)]
 pub enum NodeEvent<'a> {
     /// The node was started. This event occurs again at each restart.

@@ -13,7 +13,6 @@ pub use crate::former_names::Mixer;
 pub use crate::scenario::Chance;
 
 /// The components that draw random numbers. Nodes and clients are counted from 0.
-#[allow(missing_docs, reason = "the fields name nodes and clients")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Component {
     /// Messages, clients' requests and disk operations.

@@ -29,7 +29,6 @@ impl Violations {
     pub const EXAMPLES_MAX: usize = 20;
 }
 
-/// The former name of [`Violations`].
 #[deprecated(note = "renamed to `Violations`")]
 pub type Broken = Violations;
 

@@ -408,8 +408,8 @@ fn a_round_without_all_replies_times_out_and_only_a_second_round_is_repeated() {
     }
 }
 
-/// The number of keys in a message is limited. The remaining keys are in the next round, which follows at once. The
-/// members raise their fence only once for both rounds.
+/// The remaining keys are in the next round, which follows at once. The members
+/// raise their fence only once for both rounds.
 #[test]
 fn a_round_has_a_maximum_number_of_keys() {
     let mut node = TestNode::new();

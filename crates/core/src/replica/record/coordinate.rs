@@ -119,7 +119,7 @@ impl Record {
         next.or_else(|| Dot { actor: mint, counter: highest_known(mint) }.next()).ok_or(UpdateError::Spent)
     }
 
-    /// Applies the planted bugs that affect the record and the write before the write is coordinated.
+    /// Call this before the write is coordinated.
     pub(super) fn apply_planted_bugs<'a>(
         &mut self,
         write: &'a Write,

@@ -10,7 +10,7 @@ use cartwheel_core::version::Siblings;
 /// The number of operations that are remembered for each node. Replies to older operations are not checked.
 const OPERATIONS_MAX: usize = 1 << 14;
 
-/// Reads and writes by the node that sent them.
+/// The reads and writes that each node has sent.
 #[derive(Debug, Default)]
 pub struct ReplicaRequests(Vec<NodeRequests>);
 

@@ -10,7 +10,6 @@ use crate::simulator::search::corpus::{Corpus, GENERATION};
 use crate::views::report::Report;
 
 /// The results of a campaign: the runs of many seeds.
-#[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Campaign {
     pub seeds: u64,
@@ -35,7 +34,6 @@ pub enum FailurePolicy {
     KeepGoing,
 }
 
-/// The former name of [`FailurePolicy`].
 #[deprecated(note = "renamed to `FailurePolicy`")]
 pub use self::FailurePolicy as OnFailure;
 

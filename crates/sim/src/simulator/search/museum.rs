@@ -14,7 +14,6 @@ use crate::simulator::search::shrink::Symptom;
 use crate::{run, swarm};
 
 /// A comparison of the oracles that must detect a planted bug with those that did.
-#[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlantedBugResult {
     pub flaw: String,
@@ -41,11 +40,9 @@ pub struct SearchResult {
     pub sim_seconds: f64,
 }
 
-/// The former name of [`PlantedBugResult`].
 #[deprecated(note = "renamed to `PlantedBugResult`")]
 pub type Shown = PlantedBugResult;
 
-/// The former name of [`SearchResult`].
 #[deprecated(note = "renamed to `SearchResult`")]
 pub type Found = SearchResult;
 

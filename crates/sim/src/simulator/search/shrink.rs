@@ -23,7 +23,6 @@ use crate::{run, run_and_spell_out};
 pub use symptom::Symptom;
 
 /// The smallest failing scenario that [`shrink()`] has found, and the work that the search took.
-#[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {
     /// The smallest scenario that was found, with its seed.
@@ -34,7 +33,6 @@ pub struct ShrinkResult {
     pub runs: u64,
 }
 
-/// The former name of [`ShrinkResult`].
 #[deprecated(note = "renamed to `ShrinkResult`")]
 pub type Shrunk = ShrinkResult;
 

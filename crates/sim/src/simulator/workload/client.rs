@@ -13,7 +13,6 @@ use crate::scenario::{CrashSpec, Span, VisitSpec};
 use crate::simulator::streams::Stream;
 
 /// One attempt of a request. A retry has the same `request` id.
-#[allow(missing_docs, reason = "the other names say what they contain")]
 #[derive(Debug)]
 pub struct OutgoingRequest {
     /// The number of the node, counted from 0.
