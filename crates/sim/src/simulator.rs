@@ -113,7 +113,7 @@ pub(crate) enum Event {
     RepeatedFault(Box<Fault>),
     /// The nemesis draws a fault, and the time of its next one.
     NemesisFault,
-    /// A single fault ends.
+    /// A single fault ends, while the others go on.
     FaultEnd(FaultEnd),
     /// All faults end, and no new ones begin.
     AllFaultsEnd,
@@ -363,7 +363,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Checks whether the run is in its first phase, in which clients send requests and faults are injected.
+    /// In the first phase of a run, clients send requests and faults are injected.
     fn is_fault_phase(&self) -> bool {
         self.now < self.scenario.duration.ns()
     }

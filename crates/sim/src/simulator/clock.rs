@@ -9,13 +9,13 @@ const EPOCH_US: i64 = 1_767_225_600_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {
-    /// The lead of the wall clock over true time, in microseconds.
+    /// The lead of the wall clock over true time.
     pub offset_us: i64,
     /// The extra speed of both clocks compared to true time, in parts per billion.
     pub drift_ppb: i64,
-    /// The time during which the machine was suspended, in nanoseconds. The monotonic clock stood still then.
+    /// The monotonic clock stood still during this time.
     pub suspended_ns: u64,
-    /// The resolution of the wall clock, in microseconds.
+    /// The resolution of the wall clock.
     pub tick_us: i64,
 }
 

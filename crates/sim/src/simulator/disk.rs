@@ -31,7 +31,7 @@ static MISSING: LazyLock<Record> = LazyLock::new(Record::default);
 
 #[derive(Clone, Debug)]
 pub struct Disk {
-    /// The id of the store. A new or wiped disk gets a new one.
+    /// A new or wiped disk gets a new store id.
     pub store: StoreId,
     pub boots: u64,
     records: BTreeMap<Key, Record>,
@@ -47,12 +47,12 @@ pub struct Disk {
     pub continuous_since: u64,
     /// The last stop was clean: all updates were synced. The next start resets this.
     pub stopped_cleanly: bool,
-    /// The keys whose records are damaged. They fail their checksums, and their contents are unknown.
+    /// These records fail their checksums, and their contents are unknown.
     damaged: BTreeSet<Key>,
     pub log: Log,
     /// The process was killed, and has not started again. A power cut can still lose what it had not synced.
     pub is_in_page_cache: bool,
-    /// The disk has lost durable data. The next start notices this, and has to give the store a new id.
+    /// The next start notices the loss of durable data, and has to give the store a new id.
     pub has_lost_data: bool,
     /// No fault has ever been able to make the disk lose synced data.
     pub is_sound: bool,
@@ -277,7 +277,7 @@ impl Disk {
         }
     }
 
-    /// Applies `update`. The result is visible at once, and durable after the next sync.
+    /// The result is visible at once, and durable after the next sync.
     pub fn apply(&mut self, ticket: Ticket, key: &Key, update: &Update) -> Result<Change, UpdateError> {
         let (after, change) = update.apply(self.records.get(key))?;
         let before = self.replace_record(key, after.as_ref());
@@ -395,7 +395,7 @@ impl Disk {
         was_stored
     }
 
-    /// Damages the record of `key`, so that it fails its checksum from now on. It returns whether there was a record.
+    /// The record fails its checksum from now on. The function returns whether there was a record.
     pub fn damage_key(&mut self, key: &Key) -> bool {
         let was_stored = self.wipe_key(key);
         if was_stored {
@@ -413,7 +413,7 @@ impl Disk {
         self.damaged.contains(key)
     }
 
-    /// Replaces the record of `key`, and updates the hash tree and the indexes. It returns the old record.
+    /// Updates the hash tree and the indexes too, and returns the old record.
     fn replace_record(&mut self, key: &Key, record: Option<&Record>) -> Option<Record> {
         self.has_right_trees.set(false);
         let before = match record {

@@ -19,7 +19,6 @@ pub(crate) enum FaultEnd {
 }
 
 impl Simulator<'_> {
-    /// Lets the nemesis inject a random fault, and schedules the next one.
     pub(super) fn inject_random_fault(&mut self) {
         if !self.is_fault_phase() {
             return;
@@ -241,7 +240,7 @@ impl Simulator<'_> {
         self.keep_down(node, has_stopped, lasts);
     }
 
-    /// Kills the process of a node, which has no time to sync its updates.
+    /// The process has no time to sync its updates.
     fn kill(&mut self, node: u32, lasts: Span) {
         let was_running = self.processes[node as usize].node.take().is_some();
         if was_running {
@@ -293,7 +292,7 @@ impl Simulator<'_> {
         self.replace_disk(node, disk);
     }
 
-    /// Replaces the disk of `node` by `disk`, which is an old copy.
+    /// `disk` is an old copy.
     pub(super) fn replace_disk(&mut self, node: u32, disk: Disk) {
         self.processes[node as usize].disk = disk;
         self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
@@ -340,7 +339,6 @@ impl Simulator<'_> {
         self.report_loss(node, &loss);
     }
 
-    /// Reports to the oracles and the counters what a disk has lost when its node stopped.
     fn report_loss(&mut self, node: u32, loss: &Loss) {
         let disk = &self.processes[node as usize].disk;
         if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
@@ -355,7 +353,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Cuts the power of a node. It returns whether the node was running.
+    /// Returns whether the node was running.
     pub(super) fn lose_power(&mut self, node: u32) -> bool {
         let process = &mut self.processes[node as usize];
         let was_running = process.node.take().is_some();
@@ -408,7 +406,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Ends all faults: starts every node that is down, and repairs all links and disks.
+    /// Starts every node that is down, and repairs all links and disks.
     pub(super) fn end_all_faults(&mut self) {
         self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
         self.network.heal(self.now);

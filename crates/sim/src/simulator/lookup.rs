@@ -23,7 +23,6 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.get_mut(key)
     }
 
-    /// Returns the value of `key`. If there is none, inserts the result of `value` first.
     pub fn get_or_insert_with(&mut self, key: K, value: impl FnOnce() -> V) -> &mut V {
         self.0.entry(key).or_insert_with(value)
     }

@@ -65,7 +65,6 @@ impl Budget {
         is_allowed
     }
 
-    /// Checks whether another node may go down while `down` nodes are down.
     pub fn may_go_down(&self, down: usize) -> bool {
         down < self.down_max
     }
@@ -326,13 +325,13 @@ impl Nemesis {
         (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)
     }
 
-    /// Draws a node. The function returns `None` if it is `node`.
+    /// Returns `None` if the drawn node is `node` itself.
     fn draw_peer(&mut self, node: u32) -> Option<u32> {
         let other = self.stream.between(1, u64::from(self.nodes)) as u32;
         (other != node).then_some(other)
     }
 
-    /// Draws pairs of nodes. Each pair is included with a probability of one third.
+    /// Each pair is included with a probability of one third.
     fn draw_pairs(&mut self) -> Option<Vec<[u32; 2]>> {
         let nodes = self.nodes;
         let all = (1..=nodes).flat_map(|one| (one + 1..=nodes).map(move |other| [one, other]));

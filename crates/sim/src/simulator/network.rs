@@ -28,7 +28,7 @@ pub struct Network {
     changed_ns: BTreeMap<(u32, u32), u64>,
     /// Random loss, duplication, reordering and queueing have ended for good.
     is_healed: bool,
-    /// The number of messages that nodes sent, including lost ones.
+    /// Lost messages count too.
     pub sent: u64,
     pub lost: u64,
     pub duplicated: u64,
@@ -65,7 +65,7 @@ impl Network {
         }
     }
 
-    /// Sends `message`. It returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
+    /// Returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
     pub fn send(
         &mut self,
         now_ns: u64,
@@ -110,7 +110,7 @@ impl Network {
         *free_at_ns - now_ns
     }
 
-    /// Returns the seed for the random numbers of `message`. The seed of a reply is derived from that of its request.
+    /// The seed of a reply is derived from that of its request.
     fn seed(&mut self, now_ns: u64, (from, to): (u32, u32), message: &Message) -> EventSeed {
         let (kind, role) = message_role::classify(message);
         let (request, subject) = match role {
@@ -129,7 +129,6 @@ impl Network {
         seed
     }
 
-    /// Adds a fault to the link `from` → `to`. It lasts until [`remove_fault`](Self::remove_fault).
     pub fn add_fault(&mut self, now_ns: u64, from: u32, to: u32, fault: LinkFault) {
         self.faults.entry((from, to)).or_default().push(fault);
         self.changed_ns.insert((from, to), now_ns);

@@ -150,7 +150,7 @@ impl Oracle {
         self.ring_converge.on_start(start.store);
     }
 
-    /// `node` has lost power. Its disk is in the state after the crash.
+    /// The disk of `node` is already in its state after the power cut.
     pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         let id = name(node);
         self.quorums.on_crash(id);
@@ -232,7 +232,6 @@ impl Oracle {
         trees::check(snapshot.at_ns, node + 1, what, disk, &mut self.findings);
     }
 
-    /// `node` is about to process `input`.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
         let node = name(node);
         self.is_serving_peer = false;

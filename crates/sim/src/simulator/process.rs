@@ -27,7 +27,7 @@ pub(crate) struct Process {
     pub config: Config,
     /// Events that were scheduled for an earlier start are ignored.
     pub starts: u32,
-    /// The protocol core, or `None` while the node is down.
+    /// `None`: the node is down.
     pub node: Option<Node>,
     /// Founders exist from the beginning, spare nodes from their first start, and dead nodes not any more.
     pub exists: bool,
@@ -90,7 +90,6 @@ impl DiskErrors {
     }
 }
 
-/// Returns the result of `execute`, unless the operation fails.
 fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageError> {
     if fails { Err(StorageError::Failed) } else { Ok(execute()) }
 }

@@ -52,7 +52,7 @@ impl<E> Queue<E> {
         Self { soon: Vec::new(), now_ns: 0, heap: BinaryHeap::new(), events: Slab::new(), seq: 0 }
     }
 
-    /// Schedules `event` for the time `at`, in nanoseconds. Events of the same time keep their order.
+    /// `at` is in nanoseconds. Events of the same time keep their order.
     #[inline(always)]
     pub fn push(&mut self, at: u64, event: E) {
         let slot = self.events.insert(event);

@@ -216,7 +216,7 @@ impl Recorder {
         self.calls.insert(request.call, call);
     }
 
-    /// Records that the connection of `call` breaks, because its node is down. A request under way is missed.
+    /// The node of `call` is down, so it misses a request that is under way.
     pub fn record_broken_connection(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
         let Some(Call { request_message, .. }) = self.calls.get(&call).copied() else { return };
         let message = &mut self.recording.messages[request_message];
@@ -226,13 +226,13 @@ impl Recorder {
         }
     }
 
-    /// Records that the client of `call` crashes, so that it misses the response.
+    /// The client misses the response.
     pub fn record_client_crash(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
         let text = "the client crashes; it will ask again";
         self.give_up_call(snapshot.at_ns, call, "the client crashed", text);
     }
 
-    /// Records that the client of `call` gives up waiting, so that it ignores the response.
+    /// The client ignores the response from now on.
     pub fn record_client_timeout(&mut self, snapshot: &ClusterSnapshot<'_>, call: CallId) {
         let text = "the client gives up, because no answer came in time";
         self.give_up_call(snapshot.at_ns, call, "the client gave up waiting", text);
@@ -249,7 +249,6 @@ impl Recorder {
         self.break_request(at, client, request, text);
     }
 
-    /// Records that a client gets no response to the request with this index.
     fn break_request(&mut self, at: u64, client: u32, request: usize, text: &str) {
         let RequestTrace { request, key, .. } = &self.recording.requests[request];
         let (request, keys) = (Some(*request), vec![key.clone()]);
@@ -257,7 +256,7 @@ impl Recorder {
         (step.keys, step.request, step.text) = (keys, request, text.into());
     }
 
-    /// Records that the client of `call` receives the response. `None`: the connection broke.
+    /// `None`: the connection broke.
     pub fn record_response(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

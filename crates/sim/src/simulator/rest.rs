@@ -26,7 +26,7 @@ impl RestPhase {
         self.began_ns.is_some()
     }
 
-    /// Returns whether the simulator has read any key. Clients have stopped by then, so all later gets are its own.
+    /// Clients have stopped once the simulator reads keys, so all later gets are its own.
     pub fn has_read_keys(&self) -> bool {
         self.reads > 0
     }

@@ -25,7 +25,6 @@ pub(super) enum SettingState {
 }
 
 impl Simulator<'_> {
-    /// Gives an operator the task to make the change that `fault` describes.
     pub(super) fn request_setting(&mut self, fault: &Fault) {
         let (node, op) = match *fault {
             Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }

@@ -12,7 +12,7 @@ use rand_core::{Rng, SeedableRng, TryRng};
 pub use crate::former_names::Mixer;
 pub use crate::scenario::Chance;
 
-/// The components that draw random numbers. Nodes and clients are counted from 0.
+/// Nodes and clients are counted from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Component {
     /// Messages, clients' requests and disk operations.
@@ -54,14 +54,13 @@ impl Component {
     }
 }
 
-/// The source of all random numbers in a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Streams {
     seed: u64,
 }
 
 impl Streams {
-    /// Creates the source. Equal seeds give equal streams on every machine.
+    /// Equal seeds give equal streams on every machine.
     pub const fn new(seed: u64) -> Self {
         Self { seed }
     }
@@ -76,7 +75,7 @@ impl Streams {
         seed
     }
 
-    /// Returns the stream of `component`, from its beginning.
+    /// Each call starts the stream from its beginning.
     pub fn stream(self, component: Component) -> Stream {
         Stream(ChaCha8Rng::from_seed(self.seed(component)))
     }
@@ -101,7 +100,7 @@ impl<R: Rng> Stream<R> {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// Draws an index below `len`. For an empty list, it returns 0.
+    /// Returns 0 for an empty list.
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
@@ -120,7 +119,6 @@ impl<R: Rng> Stream<R> {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
 
-    /// Returns true with the probability `chance`.
     pub fn happens(&mut self, chance: Chance) -> bool {
         chance.0 != 0 && (self.bits() >> 11) < chance.0
     }
@@ -137,7 +135,7 @@ impl From<u64> for Draws {
     }
 }
 
-/// The generator `SplitMix64`. Unlike ChaCha, it needs no setup, and most events draw only one or two numbers.
+/// Unlike ChaCha, this generator needs no setup, and most events draw only one or two numbers.
 #[derive(Clone, Debug)]
 pub struct SplitMix64(u64);
 

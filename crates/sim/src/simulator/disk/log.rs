@@ -29,7 +29,7 @@ pub struct LoggedUpdate {
     pub was_damaged: bool,
 }
 
-/// The journal, and the updates that are not in tables yet. See the [module](self).
+/// The journal, and the updates that are not in tables yet.
 #[derive(Clone, Debug)]
 pub struct Log {
     /// The journal is created when it is first needed. Most copies of a disk never need it.
@@ -93,7 +93,7 @@ impl Log {
         self.journal.get_mut().expect("the journal was just created")
     }
 
-    /// Adds an update that has taken effect, and gives it the next number.
+    /// Gives `update`, which has taken effect, the next number.
     pub fn add(&mut self, update: LoggedUpdate) {
         self.applied += 1;
         self.applied_ticket = update.ticket;

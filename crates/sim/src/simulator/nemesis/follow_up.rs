@@ -6,7 +6,7 @@ use crate::scenario::{Fault, FaultKind, Span};
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FollowUp {
     node: u32,
-    /// The time for which the node is down because of the first fault, in nanoseconds.
+    /// The time for which the node is down because of the first fault.
     downtime_ns: u64,
 }
 
@@ -50,7 +50,7 @@ impl Nemesis {
         Some(downtime_ns + 1 + self.stream.below(300_000_000))
     }
 
-    /// Draws the follow-up fault. It returns `None` if the node is not up, or if the budget does not allow the fault.
+    /// Returns `None` if the node is not up, or if the budget does not allow the fault.
     pub(super) fn draw_follow_up(&mut self, follow_up: FollowUp, up: &[u32], down: usize) -> Option<Fault> {
         let (at, lasts) = (Span::default(), self.draw_duration());
         let kind = KINDS[self.stream.index(KINDS.len())];

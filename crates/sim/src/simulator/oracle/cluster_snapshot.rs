@@ -63,7 +63,7 @@ impl Rings {
 }
 
 impl<'a> ClusterSnapshot<'a> {
-    /// Returns the disk of `node`, even if the node is down.
+    /// Works even while `node` is down.
     pub fn disk(&self, node: NodeId) -> &'a Disk {
         &self.processes[node.0 as usize - 1].disk
     }

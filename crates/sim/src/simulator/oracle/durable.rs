@@ -52,7 +52,6 @@ impl Claim<'_> {
     }
 }
 
-/// Checks an acknowledgement from `claim.node` to `to`. The function reports it if the claim does not hold.
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
     if !holds {
         findings.add(Promise::DurableAck, || {

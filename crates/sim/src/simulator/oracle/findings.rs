@@ -10,7 +10,7 @@ use crate::views::report::Violations;
 pub struct Findings(BTreeMap<Promise, Violations>);
 
 impl Findings {
-    /// Creates an empty result. It contains the promises that apply under `policy`.
+    /// The result contains the promises that apply under `policy`.
     pub fn new(policy: Policy) -> Self {
         let applicable = Promise::ALL.into_iter().filter(|promise| promise.applies_under(policy));
         Self(applicable.map(|promise| (promise, Violations::default())).collect())
@@ -24,7 +24,7 @@ impl Findings {
         self.0.remove(&promise);
     }
 
-    /// Records a violation, which `what` describes. It does nothing if the promise does not apply to this run.
+    /// Does nothing if the promise does not apply to this run.
     pub fn add(&mut self, promise: Promise, what: impl FnOnce() -> String) {
         let Some(broken) = self.0.get_mut(&promise) else { return };
         broken.count += 1;
@@ -33,7 +33,7 @@ impl Findings {
         }
     }
 
-    /// Deletes the violations of `promise`, because this run turned out to make it impossible to keep.
+    /// Call this if the run turned out to make `promise` impossible to keep.
     pub fn clear(&mut self, promise: Promise) {
         if let Some(broken) = self.0.get_mut(&promise) {
             *broken = Violations::default();

@@ -31,7 +31,6 @@ pub struct HandoffOracle {
     acked: BTreeMap<Key, WriteSet>,
 }
 
-/// The removal of a record or a hint from a disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Removal<'a> {
     pub node: NodeId,

@@ -41,7 +41,7 @@ struct DotRecord {
 }
 
 impl OncePerRequestOracle {
-    /// `node` starts, and does not remember earlier requests.
+    /// After a start, `node` does not remember earlier requests.
     pub fn on_start(&mut self, node: u32) {
         *self.starts.entry(node).or_default() += 1;
     }

@@ -56,7 +56,6 @@ struct PendingGet {
 }
 
 impl OverlapOracle {
-    /// `node` receives a put, which it may coordinate.
     pub fn on_put(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: RequestId) {
         if let Some(ring) = snapshot.ring(node) {
             self.puts.get_or_insert_with((node, request), || ring.clone());
@@ -142,7 +141,7 @@ impl OverlapOracle {
         self.puts.retain(|(at, _), _| *at != node);
     }
 
-    /// `node` changes to another ring version. It compares all ring versions that are in use with each other.
+    /// Compares all ring versions that are in use with each other.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(ring) = snapshot.ring(node) else { return };
         self.add_ring(ring);

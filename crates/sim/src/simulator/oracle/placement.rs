@@ -33,7 +33,7 @@ pub struct PlacementOracle {
 }
 
 impl PlacementOracle {
-    /// `node` changes to another ring version. Checks that version if it is new.
+    /// Checks the ring version of `node` if it is new.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
         let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
         let version = cluster.ring.version();

@@ -122,7 +122,6 @@ impl QuorumOracle {
         }
     }
 
-    /// Removes and returns the put of a client to which `node` responds.
     pub fn take_put(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,

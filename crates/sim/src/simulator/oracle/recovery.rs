@@ -31,26 +31,24 @@ impl RecoveryOracle {
         self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
     }
 
-    /// `node` has an old copy of its disk. It may reply with the contents of that copy.
+    /// `node` may reply with the contents of the old copy of its disk.
     pub fn on_disk_restored(&mut self, node: NodeId) {
         self.0.remove(&node);
     }
 
-    /// `node` changes to another ring version. It does not fetch partitions that it is no longer a home of.
+    /// `node` does not fetch partitions that it is no longer a home of.
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if let (Some(lost), Some(ring)) = (self.0.get_mut(&node), snapshot.ring(node)) {
             lost.retain(|partition| ring.is_home_of(node, *partition, snapshot.n));
         }
     }
 
-    /// `node` has fetched `partition` from all nodes that have it.
     pub fn on_partition_recovered(&mut self, node: NodeId, partition: Partition) {
         if let Some(lost) = self.0.get_mut(&node) {
             lost.remove(&partition);
         }
     }
 
-    /// `node` replies to `to` that it has no record of `key`.
     pub fn on_empty_reply(
         &self,
         snapshot: &ClusterSnapshot<'_>,

@@ -10,7 +10,6 @@ use cartwheel_core::version::Siblings;
 /// The number of operations that are remembered for each node. Replies to older operations are not checked.
 const OPERATIONS_MAX: usize = 1 << 14;
 
-/// The reads and writes that each node has sent.
 #[derive(Debug, Default)]
 pub struct ReplicaRequests(Vec<NodeRequests>);
 

@@ -26,7 +26,6 @@ impl SiblingOracle {
         self.pruned.iter().any(|pruned| truth.has_seen(*pruned, write))
     }
 
-    /// A disk of `node` held `before`, and now holds `after`.
     pub fn on_update(
         &self,
         (snapshot, node): (&ClusterSnapshot<'_>, u32),

@@ -19,7 +19,7 @@ pub struct StaleReads {
     acked: Lookup<Key, Arc<WriteSet>>,
     gets: Lookup<(NodeId, CallId), (Key, Arc<WriteSet>)>,
     pub count: u64,
-    /// All clients have stopped. Later gets come from the simulator, and do not count.
+    /// Later gets come from the simulator, and do not count.
     pub are_clients_done: bool,
 }
 
@@ -30,7 +30,7 @@ impl StaleReads {
         Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default)).insert(place);
     }
 
-    /// A node receives a get. The get cannot be stale if no write of its key has been acknowledged.
+    /// A get cannot be stale if no write of its key has been acknowledged.
     pub fn on_get(&mut self, call: (NodeId, CallId), key: &Key) {
         if let Some(acked) = self.acked.get(key).filter(|_| !self.are_clients_done) {
             self.gets.insert(call, (key.clone(), Arc::clone(acked)));

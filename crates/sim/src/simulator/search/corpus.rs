@@ -20,10 +20,8 @@ use crate::scenario::{Counter, Scenario};
 use crate::simulator::streams::{Component, Streams};
 use crate::{run, run_and_spell_out};
 
-/// The number of seeds in a generation.
 pub const GENERATION: usize = 64;
 
-/// The kept scenarios, and everything that runs have reached.
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     kept: Vec<KeptScenario>,
@@ -42,7 +40,6 @@ pub struct KeptScenario {
 }
 
 impl KeptScenario {
-    /// Returns the name under which [`Corpus::write_new`] stores the scenario.
     pub fn file_name(&self) -> String {
         let (counter, power) = self.first_to;
         format!("{}-{}.toml", counter.name(), 1_u64 << power)

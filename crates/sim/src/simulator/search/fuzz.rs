@@ -13,7 +13,7 @@ use crate::views::report::Report;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Campaign {
     pub seeds: u64,
-    /// The simulated time of all runs, in nanoseconds.
+    /// The sum over all runs.
     pub simulated_ns: u128,
     pub events: u64,
     pub acked_writes: u64,
@@ -25,7 +25,6 @@ pub struct Campaign {
     pub mutants: BTreeMap<u64, Scenario>,
 }
 
-/// The choice between finding only the first failing seed and finding all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
     /// The campaign stops at the first failing seed. All seeds before it are run, so the number of threads does not matter.
@@ -47,16 +46,14 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// The only part of a campaign that is not divided. It contains all seeds.
+    /// The only part of a campaign that is not divided.
     pub const WHOLE: Self = Self { shard: 1, of: 1 };
 
-    /// Returns the seeds of `all` that belong to this part.
     pub fn seeds(self, all: Range<u64>) -> impl Iterator<Item = u64> + Clone + Send {
         all.skip(usize::try_from(self.shard - 1).unwrap_or(usize::MAX))
             .step_by(usize::try_from(self.of).unwrap_or(usize::MAX))
     }
 
-    /// Returns the number of seeds of `all` that belong to this part.
     pub fn count(self, all: &Range<u64>) -> u64 {
         let from_first = all.end.saturating_sub(all.start).saturating_sub(self.shard - 1);
         from_first.div_ceil(self.of)
@@ -149,7 +146,6 @@ pub fn fuzz_with_corpus(
 }
 
 impl Campaign {
-    /// Returns the counters that are zero in all runs.
     pub fn never_happened(&self) -> impl Iterator<Item = Counter> {
         Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
     }

@@ -36,7 +36,7 @@ impl PlantedBugResult {
 pub struct SearchResult {
     /// The number of seeds that were run, from 0 up to and including the failing one.
     pub seeds: u64,
-    /// The simulated time of all these runs, in seconds.
+    /// The sum over all these runs.
     pub sim_seconds: f64,
 }
 

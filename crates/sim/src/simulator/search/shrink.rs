@@ -22,7 +22,6 @@ use crate::{run, run_and_spell_out};
 
 pub use symptom::Symptom;
 
-/// The smallest failing scenario that [`shrink()`] has found, and the work that the search took.
 #[derive(Clone, Debug)]
 pub struct ShrinkResult {
     /// The smallest scenario that was found, with its seed.
@@ -77,7 +76,7 @@ const EVENTS_MAX: u64 = 25_000;
 /// The number of seeds for one candidate, at the lowest effort.
 const SEEDS_MAX: u64 = 20;
 
-/// The highest effort. Each level multiplies the limits above by four.
+/// Each level of effort multiplies the limits above by four.
 const EFFORT_MAX: u32 = 6;
 
 /// The size of a scenario, as far as it matters to a reader.
@@ -114,7 +113,7 @@ struct Search<'a> {
     /// The time that the first run had for converging.
     settle: Span,
     runs: u64,
-    /// The current effort. Each level allows four times as many seeds for a candidate.
+    /// Each level allows four times as many seeds for a candidate.
     effort: u32,
     may_continue: &'a dyn Fn() -> bool,
 }
@@ -125,18 +124,17 @@ impl Search<'_> {
         of(Size::of(&self.best)) > of(Size::SMALL)
     }
 
-    /// Runs `candidate` with one seed. The function returns whether it fails in the same way, and so became the best
-    /// scenario.
+    /// Returns whether `candidate` fails in the same way, and so became the best scenario.
     fn try_one_seed(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 1, None)
     }
 
-    /// Tries `candidate` with two seeds, for changes that keep most random numbers.
+    /// Use this for changes that keep most random numbers.
     fn try_two_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, None)
     }
 
-    /// Tries `candidate` with some seeds, for changes that change most random numbers.
+    /// Use this for changes that change most random numbers.
     fn try_some_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, Some(0))
     }

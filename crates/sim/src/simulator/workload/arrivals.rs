@@ -15,7 +15,7 @@ pub enum Arrivals {
 }
 
 impl Arrivals {
-    /// Creates the schedule of one client. In an open loop, `clients` clients share the rate.
+    /// In an open loop, `clients` clients share the rate.
     pub fn new(spec: &ArrivalSpec, clients: u32) -> Self {
         match spec {
             ArrivalSpec::Closed { think } => Self::Closed { think: think.clone() },
@@ -39,7 +39,6 @@ impl Arrivals {
         }
     }
 
-    /// Returns the arrival time of the visit that begins at `now_ns`.
     pub fn arrival_ns(&self, now_ns: u64) -> u64 {
         match self {
             Self::Closed { .. } => now_ns,

@@ -20,12 +20,12 @@ const AMOUNTS: u64 = 1_000_000_007;
 pub struct Change {
     /// The index of its key.
     pub key: usize,
-    /// The id of the request, which is the same for all attempts.
+    /// The id is the same for all attempts.
     pub request: RequestId,
     pub op: Op,
     /// The context that the client sent, if the change needs one.
     pub context: Option<Context>,
-    /// The change was acknowledged. Otherwise it was refused, or its outcome is unknown.
+    /// False means that the change was refused, or that its outcome is unknown.
     pub is_acked: bool,
 }
 
@@ -92,7 +92,7 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
     Some((op, read.context()))
 }
 
-/// Returns the effect of `op`. The changes in this file have one effect each.
+/// The changes in this file have one effect each.
 pub fn effect(op: &Op) -> Option<Effect> {
     match op {
         Op::Counter(amount) => Some(Effect::Count(Path::new(), *amount)),
@@ -177,7 +177,7 @@ fn element(drawn: u64) -> Bytes {
     Bytes::from(format!("e{}", drawn % ELEMENTS))
 }
 
-/// Returns 64 random bits, which are always the same for one request.
+/// The bits are always the same for one request.
 fn random_bits(request: RequestId) -> u64 {
     xxhash_rust::xxh3::xxh3_64(&request.0.to_le_bytes())
 }

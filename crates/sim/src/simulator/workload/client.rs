@@ -24,10 +24,8 @@ pub struct OutgoingRequest {
     pub crash_after: Option<Span>,
 }
 
-/// The instruction that a client gives the simulator: send a request, wait, or stop.
 #[derive(Debug)]
 pub enum NextStep {
-    /// The client sends this request to a node.
     Ask(OutgoingRequest),
     /// The client begins a visit in this many nanoseconds.
     Think(u64),

@@ -21,7 +21,6 @@ use crate::views::report::Requests;
 /// would accumulate.
 const VERSIONS_MAX: usize = 32;
 
-/// All clients, with their keys and what they have recorded.
 #[derive(Debug)]
 pub struct Clients {
     pub(super) keyspace: Keyspace,
@@ -41,7 +40,7 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Creates the clients of `spec` for a cluster of `nodes` nodes. If `script` is empty, they make random visits.
+    /// If `script` is empty, the clients make random visits.
     pub fn new(spec: &WorkloadSpec, script: &[VisitSpec], nodes: usize, streams: Streams) -> Self {
         let keyspace = Keyspace::new(spec, streams);
         let loaded = match spec.kind {
@@ -87,7 +86,7 @@ impl Clients {
         self.keyspace.keys()
     }
 
-    /// Returns the number of clients. The other methods identify a client by an index below this number.
+    /// The other methods identify a client by an index below this number.
     pub fn clients(&self) -> usize {
         self.clients.len()
     }
@@ -145,12 +144,11 @@ impl Clients {
         }
     }
 
-    /// Returns the time since which `client` has been waiting for its current request, in nanoseconds.
     pub fn waiting_since(&self, client: usize) -> Option<u64> {
         self.clients[client].pending.as_ref().map(|pending| pending.began_ns)
     }
 
-    /// Begins the next visit of `client`, and returns its first request.
+    /// Returns the first request of the visit.
     pub fn begin(&mut self, client: usize, now_ns: u64) -> OutgoingRequest {
         let mut arrival_ns = now_ns;
         let plan = match self.clients[client].script.pop_front() {

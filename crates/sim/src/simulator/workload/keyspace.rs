@@ -14,7 +14,6 @@ pub struct Keyspace {
     names: Vec<String>,
     /// The number of keys that exist. They are the first ones in `keys`.
     existing: usize,
-    /// The index of the key that was inserted last.
     newest: usize,
     chooser: Chooser,
 }

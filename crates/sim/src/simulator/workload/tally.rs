@@ -14,14 +14,11 @@ pub struct Tally {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AttemptFailure {
     Error(ClientError),
-    /// The client could not connect to the node.
     Unreachable,
-    /// The connection broke before the response arrived.
     Disconnected,
 }
 
 impl AttemptFailure {
-    /// Returns whether a node may have carried out the request nevertheless.
     pub fn is_maybe_done(&self) -> bool {
         match self {
             Self::Error(error) => !matches!(
@@ -50,7 +47,7 @@ impl Tally {
         self.latency_us.saturating_record(took_us);
     }
 
-    /// Records a request that the client gave up. `failure` is the reason why its last attempt failed.
+    /// `failure` is the reason why the last attempt failed, after which the client gave up.
     pub fn record_failure(&mut self, failure: &AttemptFailure) {
         let failed = &mut self.failed;
         *match failure {

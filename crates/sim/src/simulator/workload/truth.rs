@@ -21,7 +21,7 @@ pub struct Truth {
     writes_by_key: BTreeMap<usize, Vec<WriteId>>,
     /// The values come from real clients, so they contain no ids of writes.
     is_unknown: bool,
-    /// All changes of data types with their keys, in the order in which they ended.
+    /// The changes of data types, in the order in which they ended.
     changes: Vec<(Change, Key)>,
     /// The number of acknowledged writes of each client to each key.
     acknowledged: BTreeMap<(usize, usize), usize>,
@@ -56,7 +56,7 @@ pub struct WriteSet {
 impl WriteSet {
     const FIRST_WORDS: usize = 4;
 
-    /// Adds the write with the index `place` (see [`Truth::place`]).
+    /// `place` comes from [`Truth::place`].
     pub fn insert(&mut self, place: usize) {
         let bit = 1 << (place % 64);
         let Some(word) = (place / 64).checked_sub(Self::FIRST_WORDS) else {
@@ -69,12 +69,11 @@ impl WriteSet {
         self.rest[word] |= bit;
     }
 
-    /// Returns whether the set contains the write with the index `place` (see [`Truth::place`]).
     pub fn contains(&self, place: usize) -> bool {
         self.word(place / 64) >> (place % 64) & 1 == 1
     }
 
-    /// Adds all writes of `other`, which must belong to the same key.
+    /// `other` must belong to the same key.
     pub fn join(&mut self, other: &Self) {
         if self.rest.len() < other.rest.len() {
             self.rest.resize(other.rest.len(), 0);
@@ -83,12 +82,10 @@ impl WriteSet {
         self.rest.iter_mut().zip(&other.rest).for_each(|(word, more)| *word |= more);
     }
 
-    /// Returns whether `other` contains all writes of this set.
     pub fn is_within(&self, other: &Self) -> bool {
         self.words().all(|(at, word)| word & !other.word(at) == 0)
     }
 
-    /// Returns the writes that are not in `other`.
     pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
         let left = self.words().map(|(at, word)| (at, word & !other.word(at))).filter(|(_, word)| *word != 0);
         left.flat_map(|(at, word)| {
@@ -116,12 +113,10 @@ impl Truth {
         if self.is_unknown { None } else { write_id(value) }
     }
 
-    /// Records a change of a data type that has ended.
     pub fn add_change(&mut self, change: Change, key: Key) {
         self.changes.push((change, key));
     }
 
-    /// Returns all changes of data types with their keys, in the order in which they ended.
     pub fn changes(&self) -> &[(Change, Key)] {
         &self.changes
     }
@@ -139,7 +134,6 @@ impl Truth {
         id
     }
 
-    /// Records that `client` has just begun `write`.
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         let acknowledged = &self.acknowledged;
         if let Some(record) = Self::index(write).and_then(|at| self.writes.get_mut(at)) {
@@ -148,7 +142,6 @@ impl Truth {
         }
     }
 
-    /// Records that the client of `write` has received an acknowledgement.
     pub fn mark_acknowledged(&mut self, write: WriteId) {
         if let Some(record) = Self::index(write).and_then(|at| self.writes.get_mut(at)) {
             let count = self.acknowledged.entry((record.client, record.key)).or_default();
@@ -164,22 +157,19 @@ impl Truth {
         is_own && write.acknowledged.is_some_and(|number| number < by.follows)
     }
 
-    /// Records that the client of `request` sends it again.
     pub fn mark_repeated(&mut self, request: RequestId) {
         self.repeated.insert(request);
     }
 
-    /// Returns whether the client of `request` has sent it more than once.
     pub fn is_repeated(&self, request: RequestId) -> bool {
         self.repeated.contains(&request)
     }
 
-    /// Records that `request` carries the write `id` in all its attempts.
+    /// `request` carries the write `id` in all its attempts.
     pub fn set_request(&mut self, id: WriteId, request: RequestId) {
         self.by_request.insert(request, id);
     }
 
-    /// Returns the write that [`set_request`](Self::set_request) has recorded for `request`.
     pub fn of_request(&self, request: RequestId) -> Option<WriteId> {
         self.by_request.get(&request).copied()
     }
@@ -203,7 +193,6 @@ impl Truth {
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
     }
 
-    /// Returns whether `write` was begun as a delete of its key.
     pub fn is_delete(&self, write: WriteId) -> bool {
         self.get(write).is_some_and(|write| write.deletes)
     }
@@ -232,7 +221,7 @@ impl Truth {
         self.known_to(self.of_siblings(state))
     }
 
-    /// Returns whether `writes` contains `write`, which must have the same key.
+    /// `write` and `writes` must have the same key.
     pub(crate) fn is_among(&self, write: WriteId, writes: &WriteSet) -> bool {
         self.place(write).is_some_and(|place| writes.contains(place))
     }

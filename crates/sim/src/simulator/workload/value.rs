@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use cartwheel_check::WriteId;
 use cartwheel_core::version::{Siblings, Value};
 
-/// Returns the id of the write that stored `value`. Every value that a workload writes begins with this id.
+/// Every value that a workload writes begins with the id of its write.
 pub fn write_id(value: &Bytes) -> Option<WriteId> {
     let bytes = value.first_chunk::<8>()?;
     Some(WriteId(u64::from_le_bytes(*bytes)))
@@ -22,7 +22,6 @@ impl Items {
         Self(numbers)
     }
 
-    /// Returns all items in the versions of a key.
     pub fn of(read: &Siblings) -> Self {
         let values = read.versions().iter().filter_map(|version| match &version.value {
             Value::Data(bytes) => Some(bytes),

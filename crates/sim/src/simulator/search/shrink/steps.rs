@@ -85,7 +85,6 @@ fn time_in(explanation: &str) -> Option<u64> {
     })
 }
 
-/// Keeps only the visits of one of the keys that the report names.
 fn keep_one_named_key(search: &mut Search<'_>) {
     for key in named_keys(search) {
         if keep_visits(search, |_, visit| (visit.cart..visit.cart + visit.reads).contains(&key)) {
@@ -135,7 +134,7 @@ fn end_at_failure(search: &mut Search<'_>) {
     }
 }
 
-/// Shortens the time in which the cluster must converge, so that runs that never converge end sooner.
+/// Runs that never converge end sooner after this step.
 fn shorten_settle_time(search: &mut Search<'_>) {
     for part in [16, 4, 2] {
         let settle = rounded(Span::from_ns(search.best.settle.ns() / part), 1_000_000_000);
@@ -455,7 +454,6 @@ fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
     scenario.fault.iter().map(Fault::at).chain(scenario.visit.iter().map(|visit| visit.at))
 }
 
-/// Replaces all times in `scenario` by the results of `new_ns`.
 fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     let move_to = |span: Span| Span::from_ns(new_ns(span.ns()));
     let mut candidate = scenario.clone();

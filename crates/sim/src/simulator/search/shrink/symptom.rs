@@ -13,7 +13,6 @@ pub enum Symptom {
     Broken(Promise),
     /// At the end of the run, the replicas of more keys differ than the scenario allows.
     Diverged,
-    /// At least one hint was never delivered.
     HintsLeft,
     /// Work is pending at the end of the run.
     Unfinished,
@@ -28,7 +27,6 @@ impl Symptom {
         all
     }
 
-    /// Returns the name of the oracle that detects the symptom.
     pub fn oracle(self) -> String {
         match self {
             Self::LostWrite => "NoLostAck".into(),
@@ -37,7 +35,6 @@ impl Symptom {
         }
     }
 
-    /// Returns the names of all oracles.
     pub fn oracles() -> BTreeSet<String> {
         Promise::oracles()
     }
