@@ -129,7 +129,7 @@ pub(crate) enum Event {
     MembershipTask { task: usize, attempt: u32 },
     /// An operator makes the next attempt at changing properties.
     SettingTask { task: usize },
-    /// The nodes take turns to run these listings, until the first phase ends.
+    /// This recurs until the first phase ends, each time on the next node.
     BeginListing,
     /// A client has processed a part of a listing, and requests the next one.
     ContinueListing { node: u32, start: u32, call: CallId },

@@ -15,7 +15,7 @@
 //! | `basic_quorum` | a majority of homes without the key is enough for the result "not found" |
 //! | `notfound_ok` | a home without the key counts as a response |
 //! | `sloppy_quorum` | fallbacks may take the place of homes that are down |
-//! | `timeout` | in milliseconds |
+//! | `timeout` | the time limit in milliseconds |
 //! | `done` | true in the last message of a stream |
 //! | `vclock`, `context` | the versions that the client has read |
 //! | `request_id` | see [`request_id`](crate::pb::request_id()); Riak ignores this field |

@@ -10,7 +10,7 @@
 //!   complete set of homes that a put must reach by the other version.
 //!
 //! The promise does not apply after the commits of two operators have collided, nor after an old copy of a disk was put
-//! back. It does not apply either to writes before a fault took data from a node, or a node from the cluster.
+//! back. If a fault destroys the data of a node, or removes a node from the cluster, earlier writes are exempt too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
