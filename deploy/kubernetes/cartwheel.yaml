@@ -8,7 +8,8 @@
 #   - Add the port of `https` to the service `cartwheel`, and to the second rule of the NetworkPolicy
 #   - Leave `http` at 0.0.0.0, because the probes ask the address of the pod. With users, only /health and /ready answer there
 #
-# The founders are cartwheel-0, cartwheel-1 and cartwheel-2. To add nodes, increase `replicas`, and then let each new node join:
+# The founders are cartwheel-0, cartwheel-1 and cartwheel-2. To add nodes, increase `replicas`. Wait until each new pod runs, and then let
+# its node join. The pod becomes ready only after that:
 #   kubectl exec cartwheel-0 -- /cartwheel cluster join cartwheel-3
 #   kubectl exec cartwheel-0 -- /cartwheel cluster commit
 # To remove a node, let it leave first. Decrease `replicas` only when `cluster status` shows that it has left.
