@@ -32,7 +32,7 @@ impl OutputDigest {
         xxh3_64(self.bytes.as_slice()) as u32
     }
 
-    /// Adds an output. A cluster state is large, so only its own digest is added.
+    /// A cluster state is large, so only its own digest is added.
     fn add(&mut self, output: &Output) {
         match output {
             Output::Storage(request) => {

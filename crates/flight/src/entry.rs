@@ -224,7 +224,6 @@ impl Entries {
         self.message.fill_length(self.last_entry);
     }
 
-    /// Adds the digest of the outputs that followed the last input.
     pub fn add_digest(&mut self, digest: u32) {
         if self.count > 0 {
             self.message.bytes.push(DIGEST_KEY);

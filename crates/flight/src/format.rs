@@ -90,11 +90,9 @@ pub enum FrameOutcome {
     Damaged(usize),
     /// The frame ends after the last byte. Either it was not written completely, or its length is damaged.
     Torn,
-    /// There are no more bytes.
     End,
 }
 
-/// Reads the frame at the beginning of `bytes`.
 pub fn next(bytes: &[u8]) -> FrameOutcome {
     if bytes.is_empty() {
         return FrameOutcome::End;

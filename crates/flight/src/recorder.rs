@@ -38,7 +38,6 @@ pub struct Limits {
 /// The node and the recorder's thread share these numbers. Counting begins at the start of the recorder.
 #[derive(Debug, Default)]
 pub struct Gauges {
-    /// The number of inputs that were written to segments.
     pub recorded: AtomicU64,
     /// The number of inputs that were dropped, because the disk was too slow or failed.
     pub dropped: AtomicU64,

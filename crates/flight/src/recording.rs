@@ -100,7 +100,6 @@ pub fn find(dirs: &[PathBuf]) -> Result<RecordingSet, FindError> {
     Ok(found)
 }
 
-/// Adds all segments in `dir` and its subdirectories to `files`, and each unreadable subdirectory to `skipped`.
 fn search(
     dir: &Path,
     depth: usize,

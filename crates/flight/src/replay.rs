@@ -143,7 +143,6 @@ impl Replay<'_> {
         ControlFlow::Continue(())
     }
 
-    /// Passes an input to the node, if there is one, and compares the outputs.
     fn execute_input(&mut self, index: u64, RecordedInput { now, input, digest }: &RecordedInput) {
         let Some(node) = self.node.as_mut() else { return };
         let handle = AssertUnwindSafe(|| node.handle(*now, input.clone(), &mut self.out));
@@ -179,7 +178,6 @@ impl Replay<'_> {
         }
     }
 
-    /// Notes a problem after which the replay continues.
     fn note(&mut self, line: String) -> ControlFlow<()> {
         self.outcome.notes.push(line);
         ControlFlow::Continue(())

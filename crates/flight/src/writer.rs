@@ -25,9 +25,7 @@ pub(crate) struct Writer {
     file: File,
     written: u64,
     head: Head,
-    /// The number of the next input.
     next: u64,
-    /// The large values in the current segment.
     values: WrittenValues,
     content: Vec<u8>,
     encoder: FrameEncoder,

@@ -1,5 +1,3 @@
-//! Defines the formats of segment headers and frames.
-
 use alloc::vec::Vec;
 
 /// Each frame begins at a multiple of this size.

@@ -89,8 +89,7 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
 }
 
 impl Replay {
-    /// Reads one segment. `end` is the first sequence number of the next segment. The function returns the number of
-    /// bytes that are in use.
+    /// Returns the number of bytes that are in use. `end` is the first sequence number of the next segment.
     fn read_segment(
         &mut self,
         bytes: &[u8],

@@ -139,7 +139,6 @@ impl Directory {
         Self { synced: visible.clone(), visible, next_file: self.next_file, ..Self::default() }
     }
 
-    /// Changes the content of a file on the disk directly, without an operation of the program.
     pub fn damage(&mut self, name: &str, damage: impl FnOnce(&mut Vec<u8>)) {
         let Some(&(_, file)) = self.visible.find(name) else { return };
         let mut bytes = self.read_content(file, 0..usize::MAX);

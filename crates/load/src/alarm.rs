@@ -24,7 +24,7 @@ mod timer {
             Ok(Self(timer))
         }
 
-        /// Sets the timer. It returns the timeout for polling the sockets, or `None` if polling needs no timeout.
+        /// Returns the timeout for polling the sockets, or `None` if polling needs no timeout.
         pub fn set(&self, after: Duration) -> io::Result<Option<Duration>> {
             // The operating system interprets zero as "no timer".
             let after = after.max(Duration::from_nanos(1));

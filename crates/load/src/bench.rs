@@ -111,7 +111,7 @@ impl<'a> Bench<'a> {
         Ok(bench)
     }
 
-    /// Runs the workload. The plan's duration and number of operations are divided by `parts`.
+    /// The plan's duration and number of operations are divided by `parts`.
     pub fn burst(&self, name: &str, parts: u32, watch: EventHandler<'_>) -> Result<Burst, Error> {
         let Plan { pace, clients, warmup, duration, operations_max, .. } = *self.plan;
         let operations_max = operations_max.div_ceil(parts.into());

@@ -1,5 +1,3 @@
-//! Encodes requests and decodes responses, for both protocols.
-
 mod http;
 mod pb;
 

@@ -1,5 +1,3 @@
-//! Compares two clusters under the same load.
-
 use std::fmt;
 
 use serde::Serialize;

@@ -13,7 +13,7 @@ use crate::watch::{Event, EventHandler};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Pings all nodes. It returns an error only if none of them answers.
+/// Fails only if none of the nodes answers.
 pub(crate) fn check_nodes(target: &Target, codec: &Codec, watch: EventHandler<'_>) -> Result<(), Error> {
     let failure = |address: &SocketAddr| Some(format!("{address}: {}", ping(*address, codec).err()?));
     let failures: Vec<_> = target.addresses.iter().filter_map(failure).collect();

@@ -90,7 +90,7 @@ impl<'a> RequestGenerator<'a> {
         }
     }
 
-    /// Ends an operation that has completed or failed. It sends no further requests.
+    /// Call this when an operation has completed or failed, and sends no further requests.
     pub fn finish(&self, operation: &Operation) {
         if operation.kind == Kind::Insert {
             self.records.finish_insert(operation.record);

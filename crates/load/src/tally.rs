@@ -1,5 +1,3 @@
-//! Counts the results of operations: their latencies, failures and causes.
-
 use std::collections::BTreeMap;
 use std::time::Duration;
 

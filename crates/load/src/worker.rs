@@ -246,7 +246,7 @@ impl<'a> Worker<'a> {
         self.close(client);
     }
 
-    /// Closes a connection, and counts all its unanswered requests as failed.
+    /// All unanswered requests of the connection count as failed.
     fn fail_connection(&mut self, client: usize, why: &str) {
         let now = self.context.now();
         for SentRequest { operation, .. } in self.close(client) {

@@ -36,7 +36,7 @@ pub(crate) struct ClientApi {
     pub client_calls: mpsc::Sender<ClientCall>,
     pub node_requests: mpsc::Sender<NodeRequest>,
     pub inspector: Inspector,
-    /// A semaphore that allows only one task at a time to read through the whole store.
+    /// Only one task at a time may read through the whole store.
     pub inspecting: Arc<Semaphore>,
     pub defaults: Defaults,
     pub node: String,
@@ -68,7 +68,7 @@ impl BodyLimits {
         Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
     }
 
-    /// Reserves memory for `bytes` more bytes. If there is too little, the function returns the limit for all bodies.
+    /// If too little memory is left, the function returns the limit for all bodies.
     pub fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, usize> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| self.total_bytes_max)

@@ -15,7 +15,6 @@ use crate::write_timeout::WriteTimeout;
 
 pub(crate) struct ClientConnection {
     pub api: Arc<ClientApi>,
-    /// The client's address with its port, for the log.
     pub from: SocketAddr,
     pub origin: Origin,
     pub permit: Arc<ConnectionPermit>,
@@ -42,7 +41,7 @@ impl From<io::Error> for ConnectionEnd {
 }
 
 impl ClientConnection {
-    /// Runs the TLS handshake, if TLS is configured.
+    /// Without configured TLS, there is no handshake.
     pub async fn start_tls(
         &mut self,
         tls: &Transport,

@@ -69,7 +69,6 @@ pub struct MemberReport {
     /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or `-` if it is
     /// not an active member.
     pub seen: String,
-    /// The number of partitions that the member owns.
     pub owns: usize,
     /// The number of partitions that the member will own after the current ring change.
     pub owns_next: usize,
@@ -123,7 +122,6 @@ pub enum ChangeKind {
 /// The effect of a commit, before or after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanReport {
-    /// A hash that identifies this plan.
     pub plan: String,
     pub changes: Vec<ChangeReport>,
     pub moves: Vec<MoveReport>,
@@ -206,7 +204,6 @@ impl Names<'_> {
         nodes.iter().map(|node| self.of(*node)).collect()
     }
 
-    /// Returns all names, for an error message about an unknown one.
     fn list(self) -> String {
         let mut names: Vec<String> = self.0.members.keys().map(|node| self.of(*node)).collect();
         names.sort();
@@ -256,7 +253,6 @@ impl ClusterReport {
     }
 }
 
-/// Counts the partitions that each new home has to fetch in the current ring change.
 fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
     let mut transfers: BTreeMap<NodeId, TransferReport> = BTreeMap::new();
     for (partition, nodes) in cluster.fetches(&cluster.ring) {

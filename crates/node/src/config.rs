@@ -135,7 +135,6 @@ pub enum LogFormat {
     Json,
 }
 
-/// The part of each value that the flight recorder stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FlightValues {
@@ -153,7 +152,6 @@ fn default_n() -> u8 {
     3
 }
 
-/// Returns the default of a numeric setting.
 fn number<const DEFAULT: u32, T: From<u32>>() -> T {
     DEFAULT.into()
 }
@@ -196,7 +194,7 @@ impl Settings {
         Self::new(file.resolve(path.parent().unwrap_or(Path::new("")))).map_err(fail)
     }
 
-    /// Checks the content of a configuration file. An error names the key, the problem, and the allowed values.
+    /// An error names the key, the problem, and the allowed values.
     pub fn new(file: ConfigFile) -> Result<Self, String> {
         file.check()?;
         let ring = file.ring()?;

@@ -21,7 +21,7 @@ pub struct Counters {
     pub hints_delivered: u64,
     /// Reads that found concurrent versions.
     pub sibling_reads: u64,
-    /// Replicas that were repaired because a read found them out of date.
+    /// Each repaired replica counts once.
     pub read_repairs: u64,
     /// Keys for which anti-entropy found different states on two homes.
     pub anti_entropy_repairs: u64,

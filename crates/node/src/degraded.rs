@@ -55,10 +55,8 @@ impl Retries {
     }
 }
 
-/// The responses of a node without an open store.
 #[derive(Clone)]
 struct Pages {
-    /// The reason why there is no other response.
     why: Bytes,
     metrics: Bytes,
 }

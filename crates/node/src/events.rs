@@ -7,8 +7,7 @@ use cartwheel_core::ring::Token;
 use cartwheel_core::{Event, Key};
 use tokio::time::Instant;
 
-/// Writes the events of the node to the log. Events of single requests are logged only at the levels `debug` and
-/// `trace`.
+/// Events of single requests are logged only at the levels `debug` and `trace`.
 pub(crate) struct EventLog {
     me: NodeId,
     /// Nodes of other clusters that the log has already mentioned. It mentions each of these nodes only once, because
@@ -38,8 +37,7 @@ impl LargeKeys {
     }
 }
 
-/// Counts the operations that failed in the store. With a full disk, thousands of them fail per second, so the log
-/// mentions them only from time to time.
+/// With a full disk, thousands of store operations fail per second, so the log mentions them only from time to time.
 #[derive(Default)]
 struct FailureCounter {
     count: u64,
@@ -49,7 +47,7 @@ struct FailureCounter {
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 impl FailureCounter {
-    /// Counts a failure. If a new log line is due, the function returns the number of failures since the last line.
+    /// If a new log line is due, the function returns the number of failures since the last line.
     fn count(&mut self, now: Instant) -> Option<u64> {
         self.count += 1;
         let is_due = self.last_line.is_none_or(|last| now - last >= FAILURE_LOG_INTERVAL);

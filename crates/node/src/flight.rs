@@ -31,8 +31,7 @@ pub(crate) struct Flight {
 }
 
 impl Flight {
-    /// Starts to record a boot. `outputs` are the first outputs of the core, and the time at which it wants to be
-    /// called next.
+    /// `outputs` are the first outputs of the core, and the time at which it wants to be called next.
     pub fn begin(settings: &Settings, boot: Boot, now: Now, outputs: (&[Output], Option<Instant>)) -> Self {
         let dir = settings.file.data.join(DIRECTORY);
         let bytes_max = settings.file.flight_bytes_max.unwrap_or_else(|| default_bytes_max(&dir));

@@ -144,7 +144,7 @@ fn request(bytes: &[u8]) -> Option<(Parts, &[u8])> {
     Some((request.body(()).ok()?.into_parts().0, body))
 }
 
-/// Decodes a cluster state, as it occurs on disk and in gossip. The state must survive another encoding and decoding.
+/// A cluster state, as it occurs on disk and in gossip, must survive another encoding and decoding.
 pub fn cluster(bytes: &[u8]) {
     if let Ok(cluster) = cartwheel_wire::decode_cluster(bytes) {
         let decoded =

@@ -160,7 +160,7 @@ impl Credentials {
         Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
     }
 
-    /// Runs the handshake as the caller. `callee` is the name of the node that should answer.
+    /// `callee` is the name of the node that should answer.
     pub async fn call(
         &self,
         callee: &str,
@@ -192,7 +192,7 @@ impl Credentials {
         }
     }
 
-    /// Runs the handshake as the called node. `proof` is what the caller has proven through TLS.
+    /// `proof` is what the caller has proven through TLS.
     pub async fn answer(
         &self,
         proof: &Proof,
@@ -308,7 +308,6 @@ mod tests {
         Credentials { shape, address, ..Credentials::plain(cluster, node) }
     }
 
-    /// Lets `caller` call `callee` under the name `name`. It returns the result of each side.
     async fn handshake(
         caller: &Credentials,
         name: &str,

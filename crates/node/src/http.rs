@@ -52,7 +52,6 @@ const HEADERS_MAX: usize = 1_000;
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 enum RequestFailure {
-    /// The client gets this response.
     Refused(Box<Response>),
     Denied(Denial),
 }
@@ -205,7 +204,7 @@ impl ClientApi {
         refused(refusal)
     }
 
-    /// Handles the request of a client that has proven its identity. `origin` is where the request comes from.
+    /// The client must have proven its identity.
     async fn run_request(
         &self,
         head: &Parts,

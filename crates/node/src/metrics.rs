@@ -27,7 +27,6 @@ use crate::report::Report;
 
 pub(crate) use riak::{RIAK_VERSION, stats};
 
-/// The content type of all metrics.
 pub(crate) const OPEN_METRICS: HeaderValue =
     HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
 

@@ -79,7 +79,7 @@ impl Peer {
         }
     }
 
-    /// Queues a message. If the queue is full, it drops a message, which can be this one.
+    /// If the queue is full, it drops a message, which can be this one.
     pub fn send(&self, message: Message) {
         self.queue().push(message, self.queue_max);
         self.message_queued.notify_one();
@@ -357,7 +357,6 @@ mod tests {
         Arc::new(Credentials::plain("test", node))
     }
 
-    /// Plays the peer: accepts a connection, and reads one message from it.
     async fn accept_message(listener: &TcpListener) -> (Message, TcpStream) {
         let (mut stream, _) = listener.accept().await.expect("a connection");
         let (reader, mut writer) = tokio::io::split(&mut stream);

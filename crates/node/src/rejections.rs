@@ -27,8 +27,8 @@ struct LogQuota {
 }
 
 impl RejectionCounter {
-    /// Counts a rejection. If the caller may log it, the function returns the number of rejections since the last log
-    /// line that were not logged.
+    /// If the caller may log this rejection, the function returns the number of rejections since the last log line
+    /// that were not logged.
     pub fn count(&self) -> Option<u64> {
         self.total.fetch_add(1, Ordering::Relaxed);
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);

@@ -71,7 +71,7 @@ impl<T: Send + Sync + 'static> ReloadedFiles<T> {
         Arc::clone(&self.present.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Reads the files again, and uses their content if it has changed and is valid. This blocks the thread.
+    /// Uses the content of the files only if it has changed and is valid. This blocks the thread.
     pub fn reload(&self) {
         let mut hashes = self.hashes.lock().unwrap_or_else(PoisonError::into_inner);
         let files = read(&self.paths);

@@ -10,7 +10,7 @@ use cartwheel_core::Answer;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Siblings, Value, Version};
 
-/// Returns `answer` without copies. The context for the client's next write stays the same.
+/// The context for the client's next write stays the same.
 pub(crate) fn without_copies(answer: Answer) -> Answer {
     let versions = answer.siblings.versions();
     if versions.len() < 2 {

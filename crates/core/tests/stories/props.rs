@@ -11,7 +11,6 @@ fn set(cluster: &mut TestCluster, node: u64, props: Props) {
     cluster.administer(node, AdminOp::SetProps { bucket: Bucket::of(&key()), props });
 }
 
-/// Returns a cluster in which all nodes know `props`.
 fn cluster_with(props: Props) -> TestCluster {
     let mut cluster = TestCluster::new(5);
     set(&mut cluster, 4, props.clone());

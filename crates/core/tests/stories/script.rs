@@ -32,7 +32,6 @@ use cartwheel_core::{AdminOp, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::TestCluster;
 
-/// Compares the output of a script with its file, or writes the output to the file.
 pub fn check(path: &Path) {
     let text = std::fs::read_to_string(path).expect("a script can be read");
     let output = run(&text);

@@ -6,7 +6,7 @@ use cartwheel_core::{ClientError, Event, Quorum};
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
 
-/// Returns a cluster with a limit of 12 bytes for siblings: three values of 4 bytes each.
+/// The limit is 12 bytes: three values of 4 bytes each.
 fn cluster_with_sibling_limit(nodes: u64) -> TestCluster {
     let mut cluster = TestCluster::new(nodes);
     cluster.siblings_bytes_max = Some(12);

@@ -65,7 +65,7 @@ fn add_element(cluster: &mut TestCluster, key: &Key, element: &'static str) {
     change(cluster, key, Op::Set(SetOp { adds: vec![element.into()], removes: vec![] }));
 }
 
-/// Replaces the value of `key`, with the context of a get.
+/// Writes with the context of a get.
 fn replace_value(cluster: &mut TestCluster, key: &Key, value: Value) {
     let read = cluster.get_key(1, key.clone());
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
@@ -74,7 +74,7 @@ fn replace_value(cluster: &mut TestCluster, key: &Key, value: Value) {
     assert!(cluster.reply(done).unwrap().is_ok());
 }
 
-/// Restarts a home, which then writes as a new actor.
+/// The home then writes as a new actor.
 fn restart_home(cluster: &mut TestCluster) {
     cluster.advance(SHORT);
     cluster.restart_beside_silent_peers(1);

@@ -36,7 +36,7 @@ fn since() -> Now {
     Now { monotonic: Instant(1_000), wall: WallTime(1_700_000_000_000_000) }
 }
 
-/// Returns a segment with two inputs in each frame.
+/// Each frame has two inputs.
 fn segment(inputs: &[AnyRecordedInput]) -> Vec<u8> {
     let origin = origin(0, StoreId(3), 9, Values::Whole);
     let head = Head { origin, place: 0, first: FIRST, since: since(), birth: None };

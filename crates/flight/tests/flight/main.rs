@@ -1,4 +1,3 @@
-//! Tests the flight recorder through its public interface.
 #![allow(clippy::needless_pass_by_value, reason = "quickcheck hands values over")]
 
 #[expect(dead_code, reason = "shared with the tests of the encoding, which need all of it")]

@@ -25,14 +25,14 @@ pub fn origin(node: u32, store: StoreId, boot: u64, values: Values) -> Origin {
     }
 }
 
-/// A simulation whose nodes were recorded, each one in a directory of its own.
+/// Each node has a directory of its own.
 pub struct RecordedRun {
     pub dir: TempDir,
     /// The number of inputs of all nodes.
     pub inputs: u64,
 }
 
-/// Runs `scenario`, and records it. If `replace` returns an input, the recorder gets that one instead of the real one.
+/// If `replace` returns an input, the recorder gets that one instead of the real one.
 pub fn record_simulation(
     scenario: &Scenario,
     seed: u64,

@@ -7,7 +7,6 @@ use cartwheel_journal::simulated_disk::{Directory, PowerCut};
 use crate::support::{Model, Rng};
 
 const IMAGES: u64 = 5_000;
-/// The number of times that each test program ends.
 const CUTS: usize = 4;
 
 #[test]
@@ -55,7 +54,7 @@ fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
     model.reopen(directory, 9);
 }
 
-/// Writes batches until the journal fails, but at most 30 operations.
+/// Stops after 30 operations if the journal does not fail.
 fn write_until_failure(journal: &mut Journal<Directory>, model: &mut Model, rng: &mut Rng) {
     for _ in 0..30 {
         match model.step(journal, rng) {

@@ -9,7 +9,7 @@ use crate::support::{Model, Rng};
 const BATCHES: u64 = 70;
 const PAGE: usize = 4096;
 
-/// Creates a journal of [`BATCHES`] batches in two segments.
+/// The [`BATCHES`] batches lie in two segments.
 fn create_journal() -> (Directory, Model) {
     let (mut model, mut rng) = (Model::default(), Rng(5));
     let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");

@@ -17,12 +17,10 @@ impl Rng {
     }
 }
 
-/// The expected content of a journal.
 #[derive(Default)]
 pub struct Model {
     /// The last batch that was written for each sequence number.
     pub written: BTreeMap<u64, Vec<u8>>,
-    /// The last sequence number that is durable.
     pub synced: u64,
     /// The batches up to this sequence number are also stored outside of the journal.
     pub checkpoint: u64,
@@ -48,7 +46,7 @@ impl Model {
         }
     }
 
-    /// Writes and syncs a batch with a random size of up to 20,000 bytes.
+    /// Also syncs the batch, which has a random size of up to 20,000 bytes.
     pub fn write(&mut self, journal: &mut Journal<Directory>, rng: &mut Rng) -> Result<(), FileError> {
         let bytes_max = [10, 5_000, 20_000][rng.below(3)];
         let batch = vec![u8::try_from(rng.below(256)).expect("a byte"); 1 + rng.below(bytes_max)];

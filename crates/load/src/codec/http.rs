@@ -1,5 +1,3 @@
-//! Encodes requests and decodes responses of Riak's HTTP API.
-
 use std::fmt::Write;
 
 use bytes::{Buf, Bytes, BytesMut};

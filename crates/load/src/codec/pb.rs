@@ -1,5 +1,3 @@
-//! Encodes requests and decodes responses of Riak's protocol-buffers API.
-
 use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};

@@ -48,7 +48,6 @@ static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
     [5, 10, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
 });
 
-/// Adds the spellings of all names to a response.
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {
     // hyper needs a spelling for each value of a header.
     let names = || response.headers().iter().map(|(name, _)| name.as_str());

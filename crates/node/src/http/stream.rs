@@ -72,7 +72,6 @@ impl From<Response> for ApiResponse {
 }
 
 impl ApiResponse {
-    /// Announces that the connection closes after this response.
     pub fn close_connection(&mut self) {
         let headers = match self {
             Self::Whole(response) => response.headers_mut(),

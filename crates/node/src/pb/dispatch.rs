@@ -9,7 +9,7 @@ use crate::client_api::ClientApi;
 use crate::metrics::RIAK_VERSION;
 use crate::security::{Access, Origin, Principal, Reauthorization};
 
-/// Checks that `principal` may make this request, and runs it. `origin` is where the request comes from.
+/// Checks first that `principal` may make this request.
 pub(super) async fn run(
     api: &ClientApi,
     (principal, origin): (&Principal, &Origin),

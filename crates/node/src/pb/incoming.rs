@@ -35,7 +35,6 @@ pub(super) enum ReceiveError {
     Closed,
     /// The connection broke or was closed in the middle of a frame.
     Broken(String),
-    /// The client did not send the rest of a frame in time.
     TimedOut(Duration),
     Refused(Refusal),
 }

@@ -29,7 +29,6 @@ pub(super) async fn keys(
     send_names(parts, &query, out, |keys, done| RpbListKeysResp { keys, done }).await
 }
 
-/// Sends the buckets of a type, either as they are found or in a single message.
 pub(super) async fn buckets(
     api: &ClientApi,
     reauthorization: Reauthorization,

@@ -32,7 +32,6 @@ async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejecti
     (address, inputs, rejections)
 }
 
-/// Connects n1 to n2.
 async fn connect(address: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.expect("connected");
     let (reader, mut writer) = tokio::io::split(&mut stream);
