@@ -149,7 +149,6 @@ pub enum AntiEntropyMessage {
     KeysDiffer { op: OpId, keys: Vec<Key> },
 }
 
-/// A message between any two nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum MembershipMessage {
     /// The digest of the sender's cluster state. A receiver with another digest replies with its state.

@@ -48,10 +48,10 @@ struct Table {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RingError {
     /// The number of partitions is not a power of two between [`Ring::PARTITIONS_MIN`] and [`Ring::PARTITIONS_MAX`].
-    Partitions { asked: u32 },
-    /// The list of members is empty.
+    Partitions {
+        asked: u32,
+    },
     NoMembers,
-    /// The list contains this member twice.
     DuplicateMember(NodeId),
 }
 
@@ -125,7 +125,6 @@ impl Ring {
         self.partition_preference_list(self.partition(token), n)
     }
 
-    /// Returns the nodes from which to read the keys of `partition`.
     pub fn partition_preference_list(&self, partition: Partition, n: u8) -> PreferenceList {
         self.partition_placement(partition, n).list
     }

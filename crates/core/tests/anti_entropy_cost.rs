@@ -76,7 +76,6 @@ impl CommonData {
 struct Peer {
     node: Node,
     trees: Vec<MerkleTree>,
-    /// The records that differ from [`CommonData`].
     differences: BTreeMap<Key, Record>,
 }
 
@@ -243,7 +242,6 @@ impl Pair {
         })
     }
 
-    /// Writes a new version of each of these keys on one node. The other node does not learn about it.
     fn write_on_one_node(&mut self, at: usize, keys: impl Iterator<Item = u32>) {
         for key in keys.map(key) {
             let newer = next_record(Some(self.peers[at].record(&self.common, &key)));

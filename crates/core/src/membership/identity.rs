@@ -28,9 +28,7 @@ use crate::ring::RingVersion;
 
 /// This name cannot be that of a user or a grant, because those are JSON lists.
 const ENTRY_NAME: &[u8] = b"cluster-id";
-/// The [`Register::count`] of a proposed identity.
 const PROPOSED_COUNT: u64 = 1;
-/// The [`Register::count`] of a settled identity.
 const SETTLED_COUNT: u64 = 2;
 
 impl Cluster {

@@ -46,7 +46,6 @@ impl Arbitrary for Step {
     }
 }
 
-/// The state of each node.
 struct World(Vec<Cluster>);
 
 fn node_id(index: u8) -> NodeId {

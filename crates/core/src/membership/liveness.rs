@@ -33,7 +33,7 @@ impl Liveness {
         Self { peers: peers.collect(), is_probing: false }
     }
 
-    /// Replaces the set of peers. The suspicions of all other nodes are forgotten.
+    /// Forgets the suspicions of nodes that are not in `members`.
     pub fn set_peers(&mut self, me: NodeId, members: impl Iterator<Item = NodeId>) {
         let known = core::mem::take(&mut self.peers);
         let peer = |member: NodeId| (member, known.get(&member).copied().unwrap_or_default());

@@ -143,7 +143,6 @@ impl Default for Share {
     }
 }
 
-/// A member's progress with one version of the ring.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Progress {
     /// The latest version of the ring that the member has saved, and that all its requests use.

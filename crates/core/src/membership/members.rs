@@ -73,7 +73,7 @@ impl Members {
         self.by_id.values().map(|entry| entry.member.as_ref())
     }
 
-    /// Changes the entry of `node`. The function creates it first if there is none.
+    /// Creates the entry of `node` first if there is none.
     pub fn update(&mut self, node: NodeId, change: impl FnOnce(&mut Member)) {
         let mut member = self.get(&node).cloned().unwrap_or_default();
         change(&mut member);

@@ -32,7 +32,7 @@ impl fmt::Debug for MetadataValue {
     }
 }
 
-/// All entries by name. The value of a removed entry is `None`.
+/// The value of a removed entry is `None`.
 pub type Metadata = BTreeMap<Vec<u8>, Register<Option<MetadataValue>>>;
 
 /// After such an error, all entries are as before.
@@ -44,7 +44,7 @@ pub enum MetadataError {
 }
 
 impl Cluster {
-    /// Returns the value of the entry `name`, or `None` if there is no such entry or it was removed.
+    /// Returns `None` if there is no such entry or it was removed.
     pub fn metadata_of(&self, name: &[u8]) -> Option<&[u8]> {
         self.metadata.get(name)?.value.as_ref().map(|value| value.0.as_slice())
     }

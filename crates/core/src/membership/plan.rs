@@ -17,7 +17,6 @@ use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::ring::{Moves, Ring};
 
-/// A staged change of one node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Change {
     /// A node that has announced itself becomes a member.
@@ -105,7 +104,6 @@ impl Cluster {
         self.staged.set_if_different(by, BTreeMap::new());
     }
 
-    /// Returns the effects that a commit would have now.
     pub fn plan(&self) -> Result<Plan, PlanError> {
         Ok(self.apply_staged(None)?.1)
     }
@@ -214,7 +212,6 @@ impl Cluster {
         Ok((changed, Plan { changes, before, after, ring }))
     }
 
-    /// Returns this state with `changes` applied to the list of members.
     fn with_changes(&self, changes: &BTreeMap<NodeId, Change>) -> Result<Self, PlanError> {
         let mut changed = self.clone();
         for (node, change) in changes {

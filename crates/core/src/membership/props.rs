@@ -30,7 +30,7 @@ const BUCKETS_SCANNED_MAX: usize = 8;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Bucket {
-    /// The bucket type. This is [`Key::DEFAULT_TYPE`] if the client specified none.
+    /// This is [`Key::DEFAULT_TYPE`] if the client specified none.
     pub bucket_type: Vec<u8>,
     pub name: Vec<u8>,
 }
@@ -260,7 +260,6 @@ impl Props {
         Ok(())
     }
 
-    /// Checks the number and size of the properties that Cartwheel stores but does not interpret.
     pub fn check_others(&self) -> Result<(), PropsError> {
         let counts = [
             ("properties", self.others.len(), OTHERS_MAX),
@@ -288,7 +287,7 @@ pub struct EffectiveProps {
     pub notfound_ok: bool,
     pub basic_quorum: bool,
     pub policy: Policy,
-    /// The data type of the values, or `None` for plain data.
+    /// `None`: the values are plain data.
     pub datatype: Option<Datatype>,
     pub hll_precision: u8,
     pub write_once: bool,
@@ -301,7 +300,6 @@ impl EffectiveProps {
         Self { datatype: self.datatype, write_once: self.write_once, ..combined }
     }
 
-    /// Returns these properties, with the values that are set in `props` instead of the present ones.
     #[must_use]
     pub fn with(&self, props: &Props) -> Self {
         Self {

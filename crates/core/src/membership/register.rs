@@ -11,7 +11,6 @@ use crate::id::NodeId;
 pub struct Register<T> {
     /// The number of writes, as far as the last writer knew.
     pub count: u64,
-    /// The node that wrote the value.
     pub by: NodeId,
     pub value: T,
 }

@@ -160,7 +160,7 @@ impl PeerAdmission {
         }
     }
 
-    /// Forgets `boot` of `node`. Call this when its last connection was closed.
+    /// Call this when the last connection of `boot` was closed.
     pub fn ended(&mut self, node: NodeId, boot: BootId) {
         if self.0.get(&node).is_some_and(|accepted| accepted.boot == boot) {
             self.0.remove(&node);
@@ -168,7 +168,6 @@ impl PeerAdmission {
     }
 }
 
-/// The reason why a running node accepts no requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NotReadyReason {
     /// The node has not heard from enough peers since it started.

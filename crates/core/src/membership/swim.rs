@@ -153,7 +153,7 @@ impl Swim {
         }
     }
 
-    /// Sets the members of the ring, with or without this node. News about all other nodes is ignored from now on.
+    /// `members` may include this node. News about all other nodes is ignored from now on.
     pub fn set_members(&mut self, now: Instant, members: &[NodeId], out: &mut Vec<SwimEffect>) {
         let members: BTreeSet<NodeId> = members.iter().copied().filter(|&node| node != self.me).collect();
         let left: Vec<NodeId> = self.members.difference(&members).copied().collect();
@@ -369,7 +369,6 @@ impl fmt::Debug for Swim {
     }
 }
 
-/// Converts the requests and notifications of `foca` to [`SwimEffect`]s.
 struct Effects<'a> {
     now: Instant,
     interval: Duration,

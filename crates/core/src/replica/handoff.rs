@@ -47,9 +47,7 @@ pub(crate) struct Handoff {
 /// The progress of the request for the list of partitions that have records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum PartitionList {
-    /// The list is out of date, and the store must be asked.
     Outdated,
-    /// The store has been asked, and has not replied.
     Requested,
     /// The store has replied since the last ring change.
     #[default]
@@ -76,7 +74,6 @@ struct Pass {
 #[derive(Debug)]
 struct RecordTransfer {
     siblings: Siblings,
-    /// The homes that have not confirmed this state yet.
     unconfirmed: BTreeSet<NodeId>,
 }
 
@@ -87,7 +84,7 @@ impl Handoff {
         self.schedule_pass(cx);
     }
 
-    /// Handles the store's list of partitions that have records. If the store failed, all partitions are checked.
+    /// `result` lists the partitions that have records. If the store failed, all partitions are checked.
     pub fn on_occupied(&mut self, cx: &mut Cx, result: Result<Vec<Partition>, StorageError>) {
         let (me, n) = (cx.me(), cx.env.config.n);
         let ring = &cx.env.cluster.ring;
@@ -174,7 +171,6 @@ impl Handoff {
         partitions.filter(|partition| !ring.is_home_of(me, *partition, n)).collect()
     }
 
-    /// Reads the next page as soon as the background budget allows it.
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
         let Admission { records: limit, at } = cx.background_batch(cx.env.config.handoff_batch_max);
         if at <= cx.time() {
@@ -195,7 +191,7 @@ impl Handoff {
         cx.rearm(&mut self.timer, cx.time() + cx.env.config.request_timeout, Timer::Handoff);
     }
 
-    /// Handles a page of records without hints: asks every home about each record.
+    /// Asks every home about each record of the page. These records have no hints.
     pub fn on_page(&mut self, cx: &mut Cx, partition: Partition, result: Result<Page, StorageError>) {
         let Some(pass) = self.pass.as_mut().filter(|pass| pass.partition == partition) else { return };
         let (Ok(page), true) = (result, pass.ring == cx.env.cluster.ring.version()) else {

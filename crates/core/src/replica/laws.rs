@@ -87,7 +87,6 @@ struct World {
     stores: [Store; STORES as usize],
     contexts: [Context; STORES as usize],
     issued: BTreeMap<Dot, RequestId>,
-    /// The writes that the client of each write knew.
     known_by_client: BTreeMap<RequestId, BTreeSet<RequestId>>,
     /// The writes that the last reader of each store knew.
     known_by_reader: [BTreeSet<RequestId>; STORES as usize],

@@ -65,20 +65,17 @@ pub(crate) struct Reaper {
     pub reaped: u64,
 }
 
-/// Tells whether the background budget allows the next round or page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 enum Budget {
     #[default]
     Unasked,
     Awaited,
-    /// The next round or page may start.
     Granted,
 }
 
 #[derive(Debug)]
 struct Candidate {
     digest: Digest,
-    /// The time of the next round for this tombstone.
     due: Instant,
     /// All members have agreed once. They must agree again with at least this fence.
     fence: Option<u64>,
@@ -86,7 +83,6 @@ struct Candidate {
     failed_rounds: u8,
 }
 
-/// A round in which all members are asked whether they agree.
 #[derive(Debug)]
 struct Round {
     op: OpId,
@@ -165,8 +161,7 @@ impl Reaper {
         is_granted
     }
 
-    /// Handles a page of tombstones from this node's disk. They become candidates if this node is the first home of
-    /// their key.
+    /// The tombstones of the page become candidates if this node is the first home of their key.
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         self.is_reading = false;
         let (Ok(page), Some(reap_after)) = (result, cx.env.config.reap_after) else { return };
@@ -315,7 +310,7 @@ impl Reaper {
         cx.event(Event::Reaped { key });
     }
 
-    /// Handles a question from another node that wants to reap: asks the store for the state of these keys.
+    /// Asks the store for the state of the keys that another node wants to reap.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, keys: Vec<(Key, Digest)>) {
         if keys.len() <= REAP_BATCH_MAX && cx.storage_has_room() {
             let names = StorageOp::Names { keys: keys.iter().map(|(key, _)| key.clone()).collect() };

@@ -43,14 +43,12 @@ pub(crate) struct RecordRebuilder {
 struct Rebuild {
     /// The ring version that determined the homes.
     ring: RingVersion,
-    /// The merged state of the homes that have replied.
     merged: Siblings,
     /// The other homes that have not sent their state yet.
     missing: BTreeSet<NodeId>,
     /// The homes in `missing` for which this node does not wait. Their own record is damaged, or they have had no vote for
     /// a long time.
     excused: BTreeSet<NodeId>,
-    /// The number of times that each home has replied that it has no vote.
     voteless_replies: BTreeMap<NodeId, u32>,
     /// At least one home has sent its state, even if that was empty.
     has_state: bool,

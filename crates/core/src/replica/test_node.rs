@@ -53,7 +53,6 @@ impl TestNode {
         node
     }
 
-    /// Calls a state machine, and collects its outputs.
     pub fn run<R>(&mut self, call: impl FnOnce(&mut Cx<'_>) -> R) -> R {
         let mut out = Outbox::new();
         let now = Now { monotonic: self.now, wall: WallTime(0) };
@@ -73,7 +72,6 @@ impl TestNode {
         self.now = self.now + time;
     }
 
-    /// Returns the time until the next timer.
     pub fn next_timer(&self) -> Option<Duration> {
         self.env.deadlines.next().map(|at| at.since(self.now))
     }
@@ -186,7 +184,6 @@ pub(crate) fn ring(nodes: u64) -> Ring {
     Ring::new(&members, PARTITIONS, 3).expect("there can be such a ring")
 }
 
-/// Returns a state with one version, which has the counter `count`.
 pub(crate) fn state(count: u64, value: Value) -> Siblings {
     let actor = Actor { node: ME, store: StoreId(1), boot: 1, sequence: 1 };
     let dot = Dot { actor, counter: count };
@@ -198,7 +195,6 @@ pub(crate) fn data(bytes: usize) -> Value {
     Value::Data(alloc::vec![0; bytes].into())
 }
 
-/// Returns the disk's reply to an update that resulted in `siblings`.
 pub(crate) fn changed(siblings: &Siblings) -> Change {
     Change { siblings: siblings.clone(), dot: None, newly_owed: Vec::new() }
 }

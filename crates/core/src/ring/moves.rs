@@ -24,7 +24,6 @@ pub struct Shares {
     pub after: u32,
 }
 
-/// The differences between two assignments of partitions in one ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Moves {
     /// The partitions that change their owner, in order.

@@ -15,8 +15,7 @@ impl Token {
         Self(hasher.digest())
     }
 
-    /// Returns the partition that contains this token if the ring has `partitions` equal partitions. The number must
-    /// be a power of two.
+    /// The number of `partitions` must be a power of two.
     #[inline]
     pub fn partition(self, partitions: u32) -> Partition {
         assert!(partitions.is_power_of_two());

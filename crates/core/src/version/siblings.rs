@@ -105,7 +105,6 @@ impl Siblings {
         self.0.iter().any(|version| !matches!(version.value, Value::Tombstone))
     }
 
-    /// Returns the context of a client that reads this state.
     pub fn context(&self) -> Context {
         let mut seen = VersionVector::EMPTY;
         for version in self.versions() {

@@ -49,7 +49,6 @@ impl VersionVector {
         self.latest
     }
 
-    /// Returns the same set, with `latest` as the time of its latest write.
     #[must_use]
     pub fn with_latest(self, latest: WallTime) -> Self {
         Self { latest, ..self }

@@ -1,5 +1,3 @@
-//! Tests listings on a small cluster.
-
 use std::collections::BTreeSet;
 use std::time::Duration;
 

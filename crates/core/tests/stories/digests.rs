@@ -13,7 +13,6 @@ use crate::lab::TestCluster;
 /// This time is longer than a get waits for a state, and much shorter than the replica timeout.
 const SOON: Duration = Duration::from_millis(10);
 
-/// Returns a large value that consists of this letter.
 fn large(letter: &str) -> &'static str {
     letter.repeat(10_000).leak()
 }
@@ -32,7 +31,6 @@ fn replies(cluster: &TestCluster) -> (usize, usize) {
     (count(": holds the digest"), count(": holds ["))
 }
 
-/// Returns the first letters of the values in a response, in order.
 fn first_letters(cluster: &TestCluster, get: CallId) -> String {
     let values = cluster.values(get);
     let mut letters: Vec<char> = values.iter().filter_map(|value| value.chars().next()).collect();

@@ -120,7 +120,6 @@ pub struct TestCluster {
     pub events: Vec<(u64, Event)>,
     nodes: BTreeMap<u64, Node>,
     disks: BTreeMap<u64, BTreeMap<Key, Record>>,
-    /// The cluster's state on the disk of each node.
     clusters: BTreeMap<u64, Arc<Cluster>>,
     /// The first ring of the cluster, as nodes that start from now on would create it.
     founding_ring: Ring,
@@ -282,7 +281,7 @@ impl TestCluster {
         self.nodes[&node].status().cluster().props_of(&Bucket::of(&key()))
     }
 
-    /// Starts or restarts a node. It keeps its disk, but not its memory.
+    /// A node that has run before keeps its disk, but not its memory.
     pub fn start(&mut self, node: u64) {
         let config = Config {
             hint_bytes_max: self.hint_bytes_max,
@@ -345,7 +344,7 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Restarts a node whose store is damaged. The node continues with the remaining data, under a new store ID.
+    /// Restarts the node with its remaining data, under a new store ID.
     pub fn damage(&mut self, node: u64) {
         *self.disks_lost.entry(node).or_default() += 1;
         self.clusters.remove(&node);
@@ -355,7 +354,6 @@ impl TestCluster {
         self.deliver_messages();
     }
 
-    /// Returns the number of partitions that a node still has to recover after the loss of its disk.
     pub fn recovering(&self, node: u64) -> usize {
         self.nodes[&node].status().recovering()
     }
@@ -372,7 +370,6 @@ impl TestCluster {
         self.advance(Duration::from_secs(1));
     }
 
-    /// Describes the contents of all disks, including the hints.
     pub fn show_disks(&self) -> String {
         let show = |node: &u64| {
             let (values, hint_homes) = self.disk(*node);

@@ -1,5 +1,3 @@
-//! Defines the identity of a member for failure detection. It stands for a node in one of its boots.
-
 use crate::id::NodeId;
 
 /// Identifies a node in one of its boots. Of two identities of the same node, the greater one is newer, and all nodes

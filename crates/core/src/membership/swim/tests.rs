@@ -322,7 +322,6 @@ impl Arbitrary for AnyPacket {
         let packet = Packet { header, news };
         let mut bytes = packet.encode().expect("encodable");
         assert_eq!(Packet::decode(&bytes), Ok(packet));
-        // Damage some of the packets.
         if u8::arbitrary(g) < 30 {
             let at = usize::arbitrary(g) % bytes.len();
             bytes[at] = u8::arbitrary(g);

@@ -152,7 +152,6 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
     begin_pass(&mut node, &mut handoff, partition);
 }
 
-/// Lets n1 ask the disk for the partitions that have records, and lets the disk reply.
 fn list_partitions(node: &mut TestNode, handoff: &mut Handoff, held: Result<Vec<Partition>, StorageError>) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));

@@ -18,7 +18,6 @@ fn hinted_records(node: &mut TestNode, count: usize) -> Vec<(Key, Siblings)> {
     keys.into_iter().zip(1..).map(|(key, number)| (key, state(number, data(10)))).collect()
 }
 
-/// Reports a stored hint for n2 for each of these records.
 fn store_hints(node: &mut TestNode, hints: &mut HintDelivery, hinted: &[(Key, Siblings)]) {
     for (key, siblings) in hinted {
         node.run(|cx| hints.on_stored(cx, HOME, key.clone(), siblings.value_bytes()));

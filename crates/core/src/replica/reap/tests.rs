@@ -29,7 +29,6 @@ fn keys(tombstones: &[(Key, Siblings)]) -> Vec<Key> {
     tombstones.iter().map(|(key, _)| key.clone()).collect()
 }
 
-/// Lets a scan of the disk find these tombstones.
 fn receive_tombstones(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(Key, Siblings)]) {
     let page = Page { records: tombstones.to_vec(), next: None };
     node.run(|cx| reaper.on_page(cx, Ok(page)));
@@ -75,7 +74,6 @@ fn all_members() -> Vec<NodeId> {
     [&[ME][..], &OTHERS].concat()
 }
 
-/// Lets n1 find these tombstones, and lets all members agree for the first time.
 fn finish_first_round(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(Key, Siblings)]) {
     receive_tombstones(node, reaper, tombstones);
     node.advance(REAP_AFTER);

@@ -42,7 +42,6 @@ pub struct World {
     pub sent: u64,
     /// The length of the longest message, in bytes.
     pub longest: usize,
-    /// The number of suspicions that began.
     pub suspicions: u64,
     /// A hash of all effects.
     pub digest: u64,
@@ -107,7 +106,6 @@ impl World {
         self.now
     }
 
-    /// Drops all messages that `from` sends to `to` from now on.
     pub fn cut(&mut self, from: NodeId, to: NodeId) {
         self.cuts.insert((from, to));
     }
