@@ -53,7 +53,7 @@ pub enum TestError {
     Node {
         /// The index of the node, counted from 0.
         node: usize,
-        /// The error message of the node.
+        /// The text contains "cannot listen" if another program has taken a port of the node.
         why: String,
     },
     /// An I/O error of this machine, for example because there are no free ports.
@@ -80,7 +80,7 @@ pub fn hash_password(password: &str) -> String {
 
 /// A cluster of nodes in this process. Dropping it stops the nodes and deletes their data.
 pub struct TestCluster {
-    /// The nodes by index. `None`: the node is down.
+    /// `None`: the node is down.
     nodes: Vec<Option<TestNode>>,
     configs: Vec<ConfigFile>,
     dir: TempDir,
@@ -187,7 +187,7 @@ impl TestCluster {
         TestClusterBuilder { nodes, client, security: None, client_tls: None }
     }
 
-    /// Returns a client that uses all nodes.
+    /// The client knows the addresses of all nodes, including those that are down.
     pub fn client(&self) -> Client {
         self.client.clone()
     }
@@ -268,7 +268,6 @@ impl TestCluster {
         }
         let old = self.data_dir();
         self.wipe_count += 1;
-        // Delete the old data in the background.
         drop(tokio::task::spawn_blocking(move || std::fs::remove_dir_all(old)));
         self.start_all().await
     }

@@ -1,5 +1,3 @@
-//! Implements updates of a value: read, change, write.
-
 use std::fmt;
 
 use bytes::Bytes;

@@ -70,14 +70,12 @@ struct Control {
     was_throttled: bool,
 }
 
-/// The number of records that background work may process, and the time at which it may start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Admission {
     pub records: u32,
     pub at: Instant,
 }
 
-/// A change to report to the operator: the node has started to throttle background work, or no longer does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ThrottleChange {
     Throttled { rate: u32, p99: Duration },

@@ -31,7 +31,6 @@ pub enum Input {
     Coverage(CoverageRequest),
 }
 
-/// Everything that a node can ask its driver to do.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
     /// This ends a call that began with [`Input::Client`].
@@ -64,7 +63,7 @@ impl Outbox {
         Self(Vec::new())
     }
 
-    /// Removes and returns the outputs, in order. The outbox keeps its capacity.
+    /// The outputs come in order. The outbox keeps its capacity.
     pub fn drain(&mut self) -> impl Iterator<Item = Output> + '_ {
         self.0.drain(..)
     }
@@ -220,7 +219,6 @@ impl Default for WriteOptions {
     }
 }
 
-/// A condition on the state of the key before a put.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Condition {
     /// Riak's `if_none_match`: the key does not exist.
@@ -236,7 +234,6 @@ pub enum UnmetCondition {
     Modified,
 }
 
-/// The quorums that a request can miss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum QuorumKind {
     /// The number of replies to a get.

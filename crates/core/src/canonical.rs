@@ -24,7 +24,7 @@ impl CanonicalBytes {
         self.0.truncate(len);
     }
 
-    /// Removes all collected bytes, but keeps the allocated memory.
+    /// Keeps the allocated memory.
     pub fn clear(&mut self) {
         self.0.clear();
     }

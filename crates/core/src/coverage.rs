@@ -41,7 +41,6 @@ pub const ENTRIES_PER_PAGE_MAX: usize = 1_000;
 /// A page takes no further entry once its terms and keys have this size in bytes.
 pub const PAGE_BYTES_MAX: usize = 64 << 10;
 
-/// The maximum number of listings that a node coordinates at the same time.
 pub const LISTINGS_MAX: u32 = 128;
 
 /// The time limit of a listing for which the client sets none. It is the default of Riak.
@@ -63,7 +62,7 @@ pub enum Query {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Span {
     pub from: Bytes,
-    /// The last term or key. `None`: the range has no end.
+    /// `None`: the range has no end.
     pub to: Option<Bytes>,
 }
 
@@ -149,7 +148,6 @@ pub struct CoverageRequest {
 pub enum CoverageOp {
     Begin(Box<Listing>),
     Next,
-    /// The client no longer waits for the listing.
     Cancel,
 }
 
@@ -184,7 +182,7 @@ pub struct Part {
 pub enum CoverageError {
     /// No home of some partition answers. Riak calls this error `insufficient_vnodes_available`.
     Uncovered { partition: Partition },
-    /// The listing has taken longer than [`Listing::timeout`] allows.
+    /// [`Listing::timeout`] covers all parts together.
     Timeout,
     /// This node has too many listings or other requests, and did not start the listing.
     Overloaded { limit: u32 },
@@ -212,12 +210,10 @@ impl core::fmt::Display for CoverageError {
 
 impl core::error::Error for CoverageError {}
 
-/// The coordinator of a listing chooses `op`, and the reply repeats it.
+/// The coordinator of a listing chooses `op`, and the reply repeats it. The keys in question have `n` homes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CoverageMessage {
-    /// A request to a node for a page. The keys in question have `n` homes.
     Ask { op: OpId, n: u8, scan: Box<Scan> },
-    /// The page, or the reason why there is none.
     Answer { op: OpId, result: Result<EntryPage, Refusal> },
 }
 

@@ -57,7 +57,6 @@ pub(crate) struct Env {
     pub own_mark: Option<StoreMark>,
     /// This tells how much the store held when this boot began.
     pub mark_at_start: Option<StoreMark>,
-    /// The store marks that other nodes have reported.
     pub marks: StoreMarks,
     /// The members that have confirmed since the start that they know of this boot.
     pub confirmed_by: BTreeSet<NodeId>,
@@ -261,7 +260,7 @@ impl Cx<'_> {
         self.env.cluster.ring.is_home(self.me(), key.token(), self.env.config.n)
     }
 
-    /// Returns the effective properties of the bucket of `key`. They apply where a request does not set its own.
+    /// The properties apply where a request does not set its own.
     pub fn effective_props(&self, key: &Key) -> EffectiveProps {
         self.env.cluster.effective_props(key, &self.env.config.effective_props())
     }
@@ -310,7 +309,6 @@ impl Cx<'_> {
         self.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
     }
 
-    /// Sends a home the state that it misses.
     pub fn send_repair(&mut self, to: NodeId, op: OpId, key: Key, siblings: Siblings) {
         if self.has(Flaw::RepairTreatsMissingAsStale) {
             let (owed, fence) = (None, ReplicaServer::UNFENCED);
@@ -364,7 +362,6 @@ impl Cx<'_> {
         self.env.pending_storage.value_bytes() >= PUT_VALUE_BYTES_MAX
     }
 
-    /// Returns the error for a put that this node refuses because too many values wait for the store.
     pub fn too_many_values(&self) -> ClientError {
         let limit = u32::try_from(self.env.pending_storage.in_flight()).unwrap_or(u32::MAX);
         ClientError::Overloaded { limit }

@@ -73,7 +73,6 @@ pub enum State {
     GSet(BTreeSet<Bytes>),
 }
 
-/// The execution of one operation.
 struct OpRun<'a> {
     /// The dot of the new version.
     dot: Dot,

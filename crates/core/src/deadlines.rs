@@ -30,7 +30,6 @@ pub(crate) enum Timer {
     GetState(OpId),
 }
 
-/// The maximum length of [`Deadlines::few`].
 const FEW_MAX: usize = 16;
 
 /// Each timer is in one of the two collections. A node that is not busy has few timers, and a list orders these faster.

@@ -1,5 +1,3 @@
-//! Provides a node that follows a script, and records the requests that it receives.
-
 use std::sync::{Arc, Mutex};
 
 use bytes::{Bytes, BytesMut};
@@ -12,7 +10,6 @@ use tokio::sync::watch;
 pub enum Reply {
     Bytes(BytesMut),
     Several(Vec<Reply>),
-    /// The node closes the connection without a response.
     Close,
     ThenClose(Box<Reply>),
     /// The node closes the connection and the listener.
@@ -38,7 +35,6 @@ impl Reply {
         Self::Bytes(bytes)
     }
 
-    /// Returns a reply with a message that has no body.
     pub fn bare(code: u8) -> Self {
         let mut bytes = BytesMut::new();
         frame::put_bare(&mut bytes, code);
@@ -51,7 +47,7 @@ impl Reply {
 }
 
 impl ScriptedNode {
-    /// Starts a node. It calls `script` for each request, with the number of earlier requests and the body of this one.
+    /// Calls `script` for each request, with the number of earlier requests and the body of this one.
     pub async fn start(script: impl Fn(usize, Bytes) -> Reply + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("bound").to_string();

@@ -86,7 +86,6 @@ impl ExchangeServer {
     }
 }
 
-/// Returns the keys that only one side has, and those for which the sides have different versions.
 fn differing_keys(theirs: Vec<(Key, Digest)>, ours: Vec<(Key, Digest)>) -> Vec<Key> {
     let mut only_theirs: BTreeMap<Key, Digest> = theirs.into_iter().collect();
     let mut keys = Vec::new();

@@ -76,13 +76,11 @@ struct Exchange {
     open_question: Option<OpId>,
     /// Some key could not be read or written, so the node may still lack data of the partition.
     is_incomplete: bool,
-    /// The tree nodes whose hashes are being compared.
     nodes_sent: Vec<TreeNode>,
     /// The tree nodes that remain to be compared, the next ones last, so that the search goes down the tree first.
     nodes_left: Vec<TreeNode>,
     /// The differing leaves whose keys are not compared yet.
     leaves_left: VecDeque<Leaf>,
-    /// The maximum number of leaves in the next list of keys.
     leaves_per_step: usize,
     /// The number of leaves in the last list, and of this node's keys in them.
     last_list: (usize, usize),

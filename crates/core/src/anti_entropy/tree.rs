@@ -19,7 +19,6 @@ use crate::key::Key;
 use crate::ring::{Partition, Token};
 use crate::version::Siblings;
 
-/// The number of children of an inner node.
 const FAN_OUT: u32 = 16;
 /// The number of levels below the root. The nodes of the last level are the leaves.
 const DEPTH: u8 = 4;

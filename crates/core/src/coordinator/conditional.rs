@@ -29,7 +29,6 @@ pub(crate) struct ConditionalPut {
 }
 
 impl Condition {
-    /// Returns the reason why the result of a get does not meet this condition, or `None` if it does.
     pub fn unmet(&self, read: &Answer) -> Option<UnmetCondition> {
         let state = &read.siblings;
         match self {

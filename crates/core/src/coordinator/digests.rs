@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 
 use crate::version::Digest;
 
-/// The reply that a get expects from a node that it has asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ExpectedReply {
     /// The node was asked for its state, and may send it soon. The digest of this state is known if the node has sent it

@@ -60,7 +60,7 @@ struct Get {
     key: Key,
     /// The ring version that determined the homes.
     ring: RingVersion,
-    /// The sender of the get. `None`: the response was sent.
+    /// `None`: the response was sent.
     caller: Option<GetCaller>,
     tally: Tally,
     not_found: NotFoundRules,
@@ -72,7 +72,6 @@ struct Get {
     source: Option<NodeId>,
     /// The time that a node has to send its state: twice the time that the slowest digest took.
     state_wait: Duration,
-    /// The time at which the next state is late.
     state_due_at: Option<Instant>,
     /// The fallbacks that were not asked yet, in the order of the preference list.
     fallbacks: Vec<NodeId>,

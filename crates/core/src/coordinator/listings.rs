@@ -56,7 +56,7 @@ pub(crate) struct Listings {
 struct ActiveListing {
     query: Query,
     homes: HomeCounts,
-    /// The number of entries that the caller still wants. `None`: the caller wants all entries.
+    /// `None`: the caller wants all entries.
     entries_left: Option<u32>,
     streams: Vec<Stream>,
     /// The homes that have failed, for each partition. The value is true if the home may answer later.
@@ -68,7 +68,6 @@ struct ActiveListing {
     expires_at: Instant,
 }
 
-/// The number of homes of the keys in a listing.
 #[derive(Clone, Copy, Debug)]
 struct HomeCounts {
     /// The smallest number with which a key may have been written. Only this many first homes have all keys.
@@ -78,7 +77,6 @@ struct HomeCounts {
     now: u8,
 }
 
-/// Reads some partitions from one node, page by page.
 #[derive(Debug)]
 struct Stream {
     node: NodeId,
@@ -88,7 +86,6 @@ struct Stream {
     source: Source,
     /// The next page, if there is one, starts after this entry.
     after: Option<Entry>,
-    /// The request for that page, if one is in progress.
     pending: Option<PendingScan>,
 }
 
@@ -394,7 +391,7 @@ pub(crate) struct LocalScan {
 }
 
 impl LocalScan {
-    /// Handles a scan request of a peer. `takes_part` is false if this node is not ready yet.
+    /// `takes_part` is false if this node is not ready yet.
     pub fn on_ask(cx: &mut Cx, from: NodeId, op: OpId, n: u8, scan: Box<Scan>, takes_part: bool) {
         let local = Self { from, op, n, partitions: Arc::clone(&scan.partitions) };
         if !takes_part || !cx.storage_has_room() {

@@ -80,7 +80,6 @@ struct Put {
     callers: Vec<Caller>,
     tally: Tally,
     slots: Slots,
-    /// The dot that an earlier attempt of the same request has issued.
     earlier_dot: Option<Dot>,
     /// The state to send to the other nodes, and the dot of the write, once the local store has applied the write.
     new_state: Option<(Siblings, Option<Dot>)>,
@@ -111,7 +110,7 @@ impl Puts {
         self.memory.status(put.write.request, &put.key).is_some()
     }
 
-    /// Coordinates the put. If the same request is running or has succeeded, the caller gets the same response.
+    /// If the same request is running or has succeeded, the caller gets the same response.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let request = put.write.request;
         let done_elsewhere =
@@ -146,7 +145,7 @@ impl Puts {
         if is_forwarded { self.remote_puts.dot(put.write.request, &put.key) } else { None }
     }
 
-    /// Starts to coordinate the put. `earlier_dot` is the dot that an earlier attempt of the same request has issued.
+    /// `earlier_dot` is the dot that an earlier attempt of the same request has issued.
     fn coordinate(&mut self, cx: &mut Cx, caller: Caller, request: PutRequest, earlier_dot: Option<Dot>) {
         let op = cx.next_request(Requester::Puts);
         let placement = cx.placement(&request.key, request.needs.n);
@@ -255,7 +254,6 @@ impl Puts {
         callers.into_iter().map(|caller| (caller, request.clone())).collect()
     }
 
-    /// Refuses a put that would add a sibling to a key whose siblings are too large or too many.
     pub fn on_siblings_too_large(&mut self, cx: &mut Cx, op: OpId, bytes: u64) {
         let Some(key) = self.running.get(&op).map(|put| put.request.key.clone()) else { return };
         cx.event(Event::SiblingRefused { key: key.clone(), bytes });

@@ -116,7 +116,6 @@ fn check_at_most(asked: u8, n: u8) -> Result<u8, InvalidRequest> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Role {
     Home,
-    /// Another node of the preference list, which replaces a home.
     Fallback,
 }
 
@@ -140,7 +139,6 @@ pub struct Tally {
     second: Option<SetTally>,
 }
 
-/// The distinct nodes that have replied for one set of homes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct SetTally {
     by: Vec<NodeId>,

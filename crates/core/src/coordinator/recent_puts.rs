@@ -29,7 +29,7 @@ impl<T> Default for RecentPuts<T> {
 }
 
 impl<T> RecentPuts<T> {
-    /// Returns the number of slots, including the empty ones.
+    /// Counts the empty slots too.
     pub fn len(&self) -> usize {
         self.slots.len()
     }
@@ -53,7 +53,7 @@ impl<T> RecentPuts<T> {
         self.slots.push_back(Some((request, key, value)));
     }
 
-    /// Takes a put out, and leaves its slot empty.
+    /// Leaves the slot of the put empty.
     pub fn take(&mut self, request: RequestId, key: &Key) -> Option<T> {
         self.take_at(self.position(request, key)?)
     }

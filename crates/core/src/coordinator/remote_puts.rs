@@ -9,7 +9,6 @@ use crate::id::RequestId;
 use crate::key::Key;
 use crate::version::{Dot, Siblings};
 
-/// The dots of the latest puts that other nodes have coordinated.
 #[derive(Debug, Default)]
 pub(crate) struct RemotePuts(RecentPuts<Dot>);
 

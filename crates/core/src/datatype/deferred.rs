@@ -64,7 +64,6 @@ impl DeferredRemovals {
         Self(waiting.collect())
     }
 
-    /// Defers a remove until the `missing` dots have arrived.
     pub(super) fn add(&mut self, missing: &[Dot], removal: Removal) {
         self.0.entry(missing.to_vec()).or_default().insert(removal);
     }
@@ -86,7 +85,6 @@ impl DeferredRemovals {
         }
     }
 
-    /// Pairs each remove with its missing dots.
     pub(super) fn removals(&self) -> impl Iterator<Item = (VersionVector, &Removal)> {
         self.0.iter().flat_map(|(dots, removals)| {
             let dots: VersionVector = dots.iter().copied().collect();

@@ -25,7 +25,7 @@ pub struct Hll {
 }
 
 impl Hll {
-    /// Creates an empty HyperLogLog. `precision` is limited to the range [`PRECISION_MIN`]`..=`[`PRECISION_MAX`].
+    /// `precision` is limited to the range [`PRECISION_MIN`]`..=`[`PRECISION_MAX`].
     pub fn new(precision: u8) -> Self {
         let precision = precision.clamp(PRECISION_MIN, PRECISION_MAX);
         Self { precision, registers: vec![0; 1 << precision] }

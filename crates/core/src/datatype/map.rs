@@ -161,7 +161,7 @@ impl DotStore for Entry {
 }
 
 impl DotStore for FieldValue {
-    /// Merges two values. They always have the same kind, because it is part of the field's name.
+    /// The values always have the same kind, because it is part of the field's name.
     fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
         match (self, other) {
             (Self::Counter(own), Self::Counter(other)) => Self::Counter(own.merge(clock, other, other_clock)),

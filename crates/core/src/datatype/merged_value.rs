@@ -77,7 +77,6 @@ impl MergedValue {
         });
     }
 
-    /// Returns the merged value after `mutation` was applied with the dot `dot`.
     pub(crate) fn updated(
         &self,
         mutation: &Mutation,

@@ -28,7 +28,6 @@ pub struct Cluster {
     /// All nodes that are or have been members, and those that want to join.
     pub members: Members,
     pub ring: Ring,
-    /// The changes that operators have staged but not yet committed.
     pub staged: Register<BTreeMap<NodeId, Change>>,
     /// A counter that keeps old writes from bringing deleted data back. It rises before nodes remove (reap) tombstones.
     /// Each replica write carries the fence of its sender, and a node rejects a write with a lower fence than its own.

@@ -53,7 +53,6 @@ fn take_question(node: &mut TestNode) -> OpId {
     }
 }
 
-/// Lets the peer reply that it has `count` keys in these leaves.
 fn answer_list(node: &mut TestNode, exchanges: &mut Exchanges, leaves: Vec<Leaf>, count: usize) {
     let (op, peer) = running(exchanges);
     let partition = exchanges.running.as_ref().map(|exchange| exchange.partition);

@@ -24,7 +24,6 @@ impl Source {
     }
 }
 
-/// Collects the entries of one part of a listing.
 #[derive(Debug, Default)]
 pub(super) struct PartBuilder {
     entries: Vec<Entry>,

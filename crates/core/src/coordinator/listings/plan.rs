@@ -17,7 +17,6 @@ pub(super) struct Assignment {
     pub partitions: Vec<Partition>,
 }
 
-/// No available node holds this partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct UncoveredPartition(pub Partition);
 

@@ -22,7 +22,6 @@ pub(super) struct Slots {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Slot {
     home: NodeId,
-    /// The sets of homes that `home` belongs to.
     sets: HomeSet,
     /// The node that must store the write: the home itself, or another node, which then also stores a hint.
     node: NodeId,
@@ -31,7 +30,6 @@ struct Slot {
     /// This is true if no fallback was left, and the coordinator has durably stored a hint.
     has_local_hint: bool,
     is_settled: bool,
-    /// The node whose copy counts as the vote of this slot.
     voter: Option<NodeId>,
     /// This is true if the slot can get no further vote, because a node has stored the write, or `node` has refused it.
     has_replied: bool,
@@ -212,7 +210,6 @@ impl Slots {
         waiting.map(|slot| slot.home).collect()
     }
 
-    /// Returns the nodes other than `me` that still have to store the write for an unsettled slot.
     pub fn pending_nodes(&self, me: NodeId) -> Vec<NodeId> {
         self.slots.iter().filter(|slot| !slot.is_settled && slot.node != me).map(|slot| slot.node).collect()
     }
