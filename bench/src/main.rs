@@ -74,7 +74,6 @@ impl Benchmark {
         self.samples.push((runs[0].0, took));
     }
 
-    /// Returns the median of a quantity per CPU second.
     fn rate(&self, quantity: impl Fn(Run) -> f64) -> f64 {
         median(self.samples.iter().map(|(run, took)| quantity(*run) / took.cpu.as_secs_f64()).collect())
     }

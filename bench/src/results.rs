@@ -1,5 +1,3 @@
-//! Compares the results of the measurements with the goals.
-
 use serde::Serialize;
 
 /// Goal: the simulator is at most this many times slower than the bare loop.

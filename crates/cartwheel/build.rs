@@ -33,7 +33,6 @@ fn write_scenarios() -> io::Result<()> {
     fs::write(Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("scenarios.rs"), code)
 }
 
-/// Adds the scenario files in `directory` and its folders.
 fn find(directory: &Path, folder: &str, files: &mut Vec<ScenarioFile>) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

@@ -180,7 +180,7 @@ impl Cluster<'_> {
         );
     }
 
-    /// Asks all nodes to stop, and waits until they have stopped. It kills those that take too long.
+    /// Waits until all nodes have stopped, and kills those that take too long.
     async fn stop(&mut self) {
         self.children.values().for_each(|child| child.signal(Signal::TERM));
         let all_stopped = async { while self.next_exit().await.is_some() {} };

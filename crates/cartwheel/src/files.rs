@@ -7,7 +7,7 @@ use std::path::Path;
 
 use tempfile::NamedTempFile;
 
-/// Creates a temporary file in the directory of `path`. When it is complete, [`NamedTempFile::persist`] moves it to `path`.
+/// The file is in the directory of `path`. When it is complete, [`NamedTempFile::persist`] moves it to `path`.
 pub fn temporary_for(path: &Path) -> io::Result<NamedTempFile> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     tempfile::Builder::new()

@@ -120,7 +120,7 @@ fn place_boots(boots: Vec<BootRecording>) -> Vec<PlacedBoot> {
     placed
 }
 
-/// Returns the time of the last input that can be read.
+/// Inputs that cannot be read do not count.
 fn last_input(boot: &BootRecording) -> Option<Now> {
     let last_of = |path: &PathBuf| {
         let inputs = Segment::open(path).ok()?.filter_map(|item| match item {
@@ -181,7 +181,7 @@ impl Recordings {
     }
 }
 
-/// Adds the names of the members in a cluster state that a node has received.
+/// The names come from a cluster state that the node has received.
 fn add_names(names: &mut BTreeMap<NodeId, String>, input: &Input) {
     let Input::Peer { message: Message::Membership(MembershipMessage::State { cluster, .. }), .. } = input
     else {

@@ -127,7 +127,7 @@ fn collect_findings<'a>(args: &Args, campaign: &'a Campaign, took: Duration) -> 
     Findings { campaign, failures: failures.collect(), seeds_planned, stopped_by, took }
 }
 
-/// Writes all requested files, and a small scenario for the first failure.
+/// The files include a small scenario for the first failure.
 fn write_files(
     args: &Args,
     scenario: Option<&Scenario>,

@@ -1,5 +1,3 @@
-//! Implements the `cartwheel` command.
-
 mod admin;
 mod bench;
 mod cert;

@@ -35,7 +35,6 @@ pub fn unwritten_result() -> Option<String> {
     WRITE_ERROR.get().map(|error| format!("the result could not be written to standard output: {error}"))
 }
 
-/// Prints the result of a command that has succeeded, and returns the exit status for it.
 pub fn print_success<E>(result: &impl Display) -> Result<ExitCode, E> {
     print_line(result);
     Ok(ExitCode::SUCCESS)
@@ -49,7 +48,6 @@ pub fn to_json(report: &impl Serialize) -> String {
     serde_json::to_string_pretty(report).expect("reports consist of JSON's types")
 }
 
-/// Prints one line about bad input, and returns the exit status for it.
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
     let _ignored = writeln!(io::stderr().lock(), "cartwheel: {message}");
     ExitCode::from(BAD_INPUT)

@@ -8,7 +8,6 @@ use cartwheel_sim::Scenario;
 
 use crate::table::Table;
 
-/// `build.rs` lists these scenarios.
 struct BuiltInScenario {
     /// The name of the folder that contains the file. It is empty for files directly in `sim-scenarios`.
     folder: &'static str,

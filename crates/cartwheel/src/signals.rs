@@ -57,7 +57,7 @@ pub fn survive_file_size_limit() -> io::Result<()> {
     signal(SignalKind::from_raw(FILE_SIZE_EXCEEDED)).map(drop)
 }
 
-/// Completes when standard input ends. The thread that reads it cannot be stopped: it runs until the input or the process ends.
+/// The thread that reads standard input cannot be stopped: it runs until the input or the process ends.
 pub fn input_closed() -> io::Result<impl Future<Output = ()>> {
     let (sender, receiver) = oneshot::channel::<()>();
     std::thread::Builder::new().name("input".to_owned()).spawn(move || {

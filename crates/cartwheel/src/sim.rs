@@ -135,7 +135,7 @@ fn run_with_progress(scenario: &Scenario, seed: u64) -> Report {
     })
 }
 
-/// Returns a parser for the names of planted bugs. `--help` lists the names that it accepts.
+/// `--help` lists the names that this parser accepts.
 pub fn flaws() -> impl TypedValueParser<Value = Flaw> {
     let shown = Flaw::ALL.iter().map(|flaw| PossibleValue::new(flaw.name()));
     let hidden = Flaw::NOT_SHOWN.iter().map(|flaw| PossibleValue::new(flaw.name()).hide(true));

@@ -1,6 +1,6 @@
 use std::fmt;
 
-/// A table with a header row. Columns of numbers are aligned to the right.
+/// Columns of numbers are aligned to the right.
 pub struct Table {
     rows: Vec<Vec<String>>,
 }

@@ -6,7 +6,7 @@ use std::num::{IntErrorKind, ParseIntError};
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error, ErrorKind};
 
-/// Returns `error` with a tip, if there is a better one than to read the help.
+/// Adds no tip if the best advice is to read the help.
 pub fn with_tip(mut error: Error) -> Error {
     if let Some(tip) = tip(&error) {
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![StyledStr::from(tip)]));

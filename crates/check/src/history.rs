@@ -18,7 +18,7 @@ impl fmt::Display for WriteId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// The write succeeded. It must never be lost.
+    /// The client was told that the write succeeded, so it must never be lost.
     Acked,
     /// The write was certainly not done.
     Refused,

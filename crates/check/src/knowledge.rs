@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{Copies, History, WriteId};
 
-/// Returns the writes whose versions at least one replica holds, for each key.
+/// A write is held if at least one replica has its version.
 pub(crate) fn held_by_key(copies: &Copies) -> BTreeMap<&str, BTreeSet<WriteId>> {
     copies
         .iter()

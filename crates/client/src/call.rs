@@ -79,11 +79,10 @@ type Failure = (Error, FailureKind);
 enum FailureKind {
     /// The request would fail again, so the client gives up.
     Permanent,
-    /// The node did not execute the request, so any node may get it.
+    /// Any node may get the request again.
     NotExecuted,
-    /// The node may have executed the request.
     MaybeExecuted,
-    /// The node may have executed the request, and does not respond.
+    /// The node may have executed the request.
     NoResponse,
 }
 

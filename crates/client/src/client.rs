@@ -74,7 +74,7 @@ impl Client {
         BucketType { client: self.clone(), name: name.into() }
     }
 
-    /// Checks that a node responds.
+    /// Succeeds as soon as any one of the nodes responds, so other nodes may still be down.
     ///
     /// # Errors
     ///
@@ -83,7 +83,7 @@ impl Client {
         self.request_ack(&Call::without_body(code::PING_REQ), code::PING_RESP).await
     }
 
-    /// Returns a client that uses only one of the nodes, and tries each request once.
+    /// The new client tries each request only once.
     #[cfg(feature = "testing")]
     pub(crate) fn with_single_node(&self, index: usize) -> Self {
         let ClientInner { nodes, limits, named_writes, .. } = &*self.inner;

@@ -34,11 +34,11 @@ pub(crate) struct Credentials {
 
 #[derive(Debug)]
 pub(crate) enum ConnectError {
-    /// The node cannot be reached, or closed the connection.
+    /// This includes a node that closed the connection.
     Unreachable(io::Error),
-    /// The node rejects this client, and would reject it again.
+    /// The node would reject this client again.
     Rejected(String),
-    /// The node is overloaded, for example because too many passwords wait for their check. It may accept this client later.
+    /// For example, too many passwords wait for their check. The node may accept this client later.
     Overloaded(String),
     /// The client already uses the maximum number of connections to this node.
     AllInUse,
@@ -56,7 +56,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects to the node at `address` (`host:port`), and authenticates if the node requires it.
+    /// `address` is `host:port`. The function also authenticates, if the node requires it.
     pub async fn open(address: &str, credentials: Option<&Credentials>) -> Result<Self, ConnectError> {
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
@@ -107,7 +107,7 @@ impl Connection {
         })
     }
 
-    /// Sends one or more complete frames.
+    /// The frames must be complete.
     pub async fn send(&mut self, frames: &[u8]) -> io::Result<()> {
         self.stream.write_all(frames).await?;
         self.stream.flush().await
@@ -140,7 +140,7 @@ impl Connection {
     }
 }
 
-/// Converts a frame error, with a tip if the node speaks HTTP. Users often give the HTTP port by mistake.
+/// Adds a tip if the node speaks HTTP, because users often give the HTTP port by mistake.
 fn describe_frame_error(received: &[u8], error: FrameError) -> io::Error {
     let speaks_http = "it speaks HTTP; name its port for protocol buffers, which is usually 8087";
     match received.starts_with(b"HTTP/") {

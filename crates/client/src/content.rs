@@ -28,19 +28,19 @@ pub struct Link {
 }
 
 impl Content {
-    /// Creates a content from bytes of the media type `content_type`.
+    /// Keeps the bytes as they are. It sets no character set, and does not check that they match `content_type`.
     pub fn new(value: impl Into<Bytes>, content_type: &str) -> Self {
         let content_type = Some(Bytes::copy_from_slice(content_type.as_bytes()));
         Self(RpbContent { value: value.into(), content_type, ..RpbContent::default() })
     }
 
-    /// Creates a content from text (`text/plain`, UTF-8).
+    /// Sets the media type to `text/plain` and the character set to `utf-8`.
     pub fn text(value: impl Into<String>) -> Self {
         let content = Self::new(value.into(), "text/plain");
         Self(RpbContent { charset: Some(Bytes::from_static(b"utf-8")), ..content.0 })
     }
 
-    /// Creates a content from `value`, encoded as JSON (`application/json`).
+    /// Sets the media type to `application/json`.
     ///
     /// # Errors
     ///
@@ -175,7 +175,7 @@ impl Content {
         self
     }
 
-    /// Returns the content of a write request, without the fields that the server sets.
+    /// Omits the fields that the server sets.
     pub(crate) fn to_request(&self) -> RpbContent {
         RpbContent { vtag: None, last_mod: None, last_mod_usecs: None, deleted: None, ..self.0.clone() }
     }

@@ -233,7 +233,7 @@ impl<K: Kind> DataType<K> {
         Ok(self.last_value.as_ref())
     }
 
-    /// Sends an update. A successful response confirms that it was done.
+    /// A successful response confirms that the update was done.
     async fn send(&mut self, message: &DtUpdateReq, retry: RetryPolicy) -> Result<(), Error> {
         let call = Call::new(message, retry, self.timeout);
         let response: DtUpdateResp = self.bucket.client.request(&call).await?;

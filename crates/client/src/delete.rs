@@ -95,7 +95,7 @@ impl Delete {
         bucket.client.request_ack(&Call::new(&message, retry, timeout), code::DEL_RESP).await
     }
 
-    /// Reads the context of the key's values. It returns `None` if the key has no value.
+    /// Returns `None` if the key has no value.
     async fn read_context(&self) -> Result<Option<Bytes>, Error> {
         let delete = self.message.clone();
         let message = RpbGetReq {

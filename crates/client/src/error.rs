@@ -90,7 +90,7 @@ pub enum Error {
     /// The node reported an error that this client does not know.
     #[error("{text}")]
     Failed {
-        /// The node's error message.
+        /// The complete message, as the node worded it. The protocol has no error codes.
         text: String,
         /// This field tells whether the request may have changed the data.
         fate: Fate,
@@ -98,7 +98,7 @@ pub enum Error {
     /// The response violates the protocol.
     #[error("the answer makes no sense: {what}")]
     Protocol {
-        /// A description of what is wrong with the response.
+        /// An explanation for people, such as the reason why a message could not be decoded.
         what: String,
         /// This field tells whether the request may have changed the data.
         fate: Fate,
@@ -126,7 +126,7 @@ pub enum Error {
 /// Tells whether a failed request may have changed the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// The request has changed nothing.
+    /// The data is unchanged, so it is safe to send the request again.
     NotDone,
     /// The write may have been done, on some or all replicas, or may still be done later. If the client sends the write
     /// again with the same [`RequestId`](crate::RequestId), a node that has done the write does not do it again, as

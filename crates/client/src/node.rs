@@ -114,7 +114,7 @@ impl Node {
         until.map(|until| until.saturating_duration_since(Instant::now())).unwrap_or_default()
     }
 
-    /// Avoids this node for a while, because it could not be reached or did not respond.
+    /// The client then avoids this node for a while.
     pub fn mark_failed(&self) {
         let mut state = self.state();
         state.backoff = (state.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);

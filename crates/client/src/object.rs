@@ -54,7 +54,7 @@ impl Object {
         }
     }
 
-    /// Decodes all values from JSON.
+    /// Decodes every sibling except the tombstones, whatever its media type is.
     ///
     /// # Errors
     ///

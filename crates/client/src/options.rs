@@ -44,7 +44,6 @@ macro_rules! setters {
     };
 }
 
-/// Implements `IntoFuture` for a request, so that it can be awaited.
 macro_rules! awaited {
     ($request:ty => $output:ty) => {
         impl std::future::IntoFuture for $request {

@@ -1,5 +1,3 @@
-//! `cartwheel admin bucket-type` shows, creates and changes bucket types.
-
 use std::process::ExitCode;
 
 use cartwheel_node::{TypeReport, TypeRequest};

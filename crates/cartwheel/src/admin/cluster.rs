@@ -1,5 +1,3 @@
-//! Implements `cartwheel admin cluster`, and the status commands of `cartwheel admin`.
-
 use std::process::ExitCode;
 
 use cartwheel_node::{AdminAnswer, ChangeKind, ChangeReport, CommitRequest};

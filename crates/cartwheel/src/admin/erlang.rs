@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-/// Formats the value of a property. Strings become atoms, and functions become pairs.
+/// Strings become atoms, and functions become pairs.
 pub fn term(value: &Value) -> String {
     match value {
         Value::String(text) => atom(text),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A table with borders. Columns have a minimum width, and cells can have several lines.
+/// Cells can have several lines.
 pub struct Grid {
     /// The name and the minimum width of each column.
     header: Vec<(&'static str, usize)>,

@@ -1,5 +1,3 @@
-//! Formats the responses of nodes as text.
-
 use cartwheel_node::{
     AdminAnswer, ChangeKind, ChangeReport, ClusterReport, MemberReport, PlanReport, Report, RingReport,
     TransferReport,

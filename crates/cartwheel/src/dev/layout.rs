@@ -141,7 +141,7 @@ impl Node {
         self.config.parent().unwrap_or(Path::new(""))
     }
 
-    /// Returns the command that starts this node. It works in any directory.
+    /// The command starts this node from any directory.
     pub fn command(&self) -> String {
         let program = std::env::current_exe().unwrap_or_else(|_| "cartwheel".into());
         let config = std::path::absolute(&self.config).unwrap_or_else(|_| self.config.clone());

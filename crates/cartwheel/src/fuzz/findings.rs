@@ -19,7 +19,6 @@ pub struct Findings<'a> {
     pub took: Duration,
 }
 
-/// A failed seed, with everything that a reader needs to understand and repeat the run.
 #[derive(Serialize)]
 pub struct Failure<'a> {
     #[serde(flatten)]
@@ -75,7 +74,7 @@ impl Findings<'_> {
         format!("{findings:#}")
     }
 
-    /// Returns commands for GitHub's log: an error for each failure, and a notice if the campaign ended early.
+    /// Returns an error for each failure, and a notice if the campaign ended early.
     pub fn github_annotations(&self) -> Vec<String> {
         let errors = self.failures.iter().map(|failure| {
             let title = format!("seed {} of {} fails", failure.report.seed, failure.report.scenario);

@@ -1,4 +1,4 @@
-//! Reads and writes tables as CSV files (RFC 4180, with a header line).
+//! The format is that of RFC 4180, with a header line.
 
 use std::io::{self, Read, Write};
 

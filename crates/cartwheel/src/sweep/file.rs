@@ -1,4 +1,4 @@
-//! Reads and writes tables as files. The file name determines the format. A table is written completely or not at all.
+//! The file name determines the format. A table is written completely or not at all.
 
 use std::fmt::Display;
 use std::fs::File;

@@ -1,5 +1,3 @@
-//! Defines a table with typed columns.
-
 /// The name of the column with the run number. Numbers start at 0, and all shards of a sweep use the same numbering.
 pub const RUN: &str = "run";
 
@@ -72,7 +70,7 @@ pub fn count(count: u64) -> Cell {
     i64::try_from(count).unwrap_or(i64::MAX).into()
 }
 
-/// Formats the cell for a text file. Floating-point numbers keep their decimal point and full precision.
+/// Floating-point numbers keep their decimal point and full precision.
 pub fn text(cell: &Cell) -> String {
     match cell {
         Cell::Null => String::new(),

@@ -1,5 +1,3 @@
-//! `cartwheel sweep merge` merges the tables of shards.
-
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -121,7 +119,6 @@ fn columns(inputs: &[Input]) -> Result<Vec<Column>, String> {
     Ok(inputs.first().map_or(&[][..], |input| &input.frame.columns).iter().enumerate().map(column).collect())
 }
 
-/// Parses the cells of a CSV table.
 fn parse_rows(path: &Path, columns: &[Column], rows: &[Vec<Cell>]) -> Result<Vec<Vec<Cell>>, String> {
     let row = |(number, row): (usize, &Vec<Cell>)| {
         let cells = columns.iter().zip(row).map(|(Column { name, kind }, cell)| {

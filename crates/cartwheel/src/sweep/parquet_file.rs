@@ -1,5 +1,5 @@
-//! Reads and writes tables as Parquet files. All columns can contain nulls, and are compressed with Snappy. The metadata of the table is
-//! stored as key-value metadata of the file.
+//! All columns can contain nulls, and are compressed with Snappy. The metadata of the table is stored as key-value
+//! metadata of the file.
 
 use std::fs::File;
 use std::io::{self, Write};

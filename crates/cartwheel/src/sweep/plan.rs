@@ -56,7 +56,6 @@ impl Plan {
         Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
     }
 
-    /// Simulates the run with this number, and returns its row.
     pub fn run(&self, run: u64) -> Vec<Cell> {
         let seeds = self.seeds.end - self.seeds.start;
         let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);

@@ -1,5 +1,3 @@
-//! Summarizes a sweep as text, with one line for each combination of settings.
-
 use super::frame::{Cell, Frame, RUN, text};
 use crate::table::Table;
 

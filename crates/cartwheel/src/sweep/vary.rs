@@ -182,7 +182,7 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     Ok(Some((from..end).map(Value::Integer).collect()))
 }
 
-/// Parses a list of values, separated by commas. Each value is a TOML value or a word without quotes.
+/// Commas separate the values. Each value is a TOML value or a word without quotes.
 fn list(text: &str) -> Result<Vec<Value>, String> {
     let values: Vec<Value> = split(text).into_iter().map(str::trim).map(value).collect::<Result<_, _>>()?;
     if values.iter().enumerate().any(|(index, value)| values[..index].contains(value)) {

@@ -1,5 +1,3 @@
-//! Tests backups of running nodes, and how they can be restored.
-
 use crate::cluster::{Cluster, Node, cartwheel, wait_until, wait_until_all_are_connected};
 use crate::http::{get, put};
 

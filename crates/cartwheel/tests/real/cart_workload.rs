@@ -1,5 +1,3 @@
-//! Provides clients that add items to shopping carts, and checks for the carts afterwards.
-
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Mutex;
@@ -64,7 +62,6 @@ impl CartWorkload {
         self.history.lock().expect("whole").acked().count()
     }
 
-    /// Each request in the result failed at all nodes, and lists the result of every attempt.
     pub fn failed_requests(&self) -> Vec<Vec<String>> {
         self.failed_requests.lock().expect("whole").clone()
     }
@@ -74,7 +71,6 @@ impl CartWorkload {
         StopGuard(&self.is_stopped)
     }
 
-    /// Adds items to the carts until the workload is stopped.
     pub fn run_client(&self, client: u32) {
         let mut turn = u64::from(client);
         while !self.is_stopped.load(Ordering::Relaxed) {
@@ -109,7 +105,6 @@ impl CartWorkload {
         None
     }
 
-    /// Reads a cart, merges its versions, adds an item, and writes the result.
     fn add_item(&self, client: u32, cart: u64, turn: u64) {
         let Some(current) = self.try_nodes(turn, &[200, 300, 404], |node| get(node, &path(cart))) else {
             return;
@@ -147,7 +142,6 @@ impl CartWorkload {
     }
 }
 
-/// Reads all carts from each node.
 fn copies(nodes: &[&Node]) -> Copies {
     (0..CARTS).map(|cart| (path(cart), nodes.iter().map(|node| copy(node, cart)).collect())).collect()
 }

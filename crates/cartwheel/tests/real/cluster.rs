@@ -22,7 +22,6 @@ pub const WAIT_MAX: Duration = Duration::from_secs(60);
 /// All processes that the tests start. They end if the tests are killed.
 static PROCESSES: LazyLock<ProcessGroup> = LazyLock::new(|| ProcessGroup::new().expect("a shell"));
 
-/// Returns a command that runs the binary under test.
 pub fn cartwheel() -> Command {
     command(env!("CARGO_BIN_EXE_cartwheel"))
 }
@@ -42,7 +41,7 @@ pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until `condition` succeeds. If it never does, the panic message contains its last error.
+/// If `condition` never succeeds, the panic message contains its last error.
 pub fn wait_until_ok(what: &str, mut condition: impl FnMut() -> Result<(), String>) {
     let end = Instant::now() + WAIT_MAX;
     while let Err(why) = condition() {
@@ -131,7 +130,7 @@ impl Node {
         self.dir.join("data")
     }
 
-    /// Starts the node, and waits until it answers.
+    /// Waits until the node answers.
     pub fn start(&mut self) {
         self.spawn();
         self.wait_until_ready();
@@ -147,7 +146,7 @@ impl Node {
         self.child = Some(child.expect("the binary"));
     }
 
-    /// Limits the size of all files that the node writes. `None` removes the limit.
+    /// The limit applies to the size of each file. `None` removes it.
     pub fn limit_files(&self, bytes: Option<u64>) {
         let limit = Rlimit { current: bytes, maximum: None };
         prlimit(Some(self.pid()), Resource::Fsize, limit).expect("a limit");
@@ -200,7 +199,7 @@ impl Node {
         self.dir.join("backups").join(name)
     }
 
-    /// Deletes the data directory. The node must not be running.
+    /// The node must not be running.
     pub fn lose_disk(&self) {
         assert!(self.child.is_none(), "{} is running", self.name);
         fs::remove_dir_all(self.dir.join("data")).expect("removed");
@@ -217,7 +216,6 @@ impl Node {
         fs::rename(self.dir.join("backup"), self.dir.join("data")).expect("renamed");
     }
 
-    /// Returns whether the node has set its data aside as an old copy.
     pub fn has_set_data_aside(&self) -> bool {
         self.dir.join("data.old-1").is_dir()
     }
@@ -262,7 +260,6 @@ impl Node {
         String::from_utf8(stdout).expect("text")
     }
 
-    /// Returns the value of a counter on the node's status page.
     pub fn count(&self, counter: &str) -> u64 {
         self.status()["counters"][counter].as_u64().unwrap_or_else(|| panic!("no counter {counter}"))
     }
@@ -300,7 +297,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes, and waits until they answer and are connected to each other.
+    /// Waits until the nodes answer and are connected to each other.
     pub fn of_three() -> Self {
         Self::of_three_with(&[])
     }

@@ -15,7 +15,7 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// Returns the configuration file in the ConfigMap for Kubernetes.
+/// Extracts the file from the ConfigMap.
 fn kubernetes_configuration() -> String {
     let manifest = read(&deploy("kubernetes/cartwheel.yaml"));
     let (_, rest) = manifest.split_once("  node.toml: |\n").expect("a configuration");

@@ -1,5 +1,3 @@
-//! Tests `cartwheel dev` as a user runs it.
-
 use std::io::{BufRead, BufReader, Lines};
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
@@ -18,7 +16,7 @@ struct DevCluster {
 }
 
 impl DevCluster {
-    /// Starts the cluster, and waits until all nodes are ready.
+    /// Waits until all nodes are ready.
     fn start(data: &str, port: u16) -> Self {
         Self::start_with(data, port, &[])
     }

@@ -22,7 +22,6 @@ fn data(cluster: &Cluster) -> Vec<PathBuf> {
     cluster.nodes.iter().map(|node| node.data()).collect()
 }
 
-/// Runs `cartwheel replay --flight DIR...` with additional arguments.
 fn replay(dirs: &[PathBuf], words: &[&str]) -> Output {
     cartwheel().args(["replay", "--flight"]).args(dirs).args(words).output().expect("the binary")
 }

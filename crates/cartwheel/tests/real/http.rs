@@ -96,7 +96,7 @@ pub fn get(to: SocketAddr, path: &str) -> io::Result<Response> {
     send(to, "GET", path, &[("Accept", "multipart/mixed, */*;q=0.5")], "")
 }
 
-/// Writes a value that replaces the versions in `vclock`. A retry must use the same request id.
+/// A retry must use the same request id.
 pub fn put_as(
     to: SocketAddr,
     path: &str,
@@ -109,13 +109,11 @@ pub fn put_as(
     send(to, "PUT", path, &headers, body)
 }
 
-/// Deletes the versions in `vclock`.
 pub fn delete(to: SocketAddr, path: &str, vclock: Option<&str>) -> io::Result<Response> {
     let headers: Vec<(&str, &str)> = vclock.map(|vclock| ("X-Riak-Vclock", vclock)).into_iter().collect();
     send(to, "DELETE", path, &headers, "")
 }
 
-/// Writes a value that replaces the versions in `vclock`.
 pub fn put(to: SocketAddr, path: &str, vclock: Option<&str>, body: &str) -> io::Result<Response> {
     let mut headers = vec![("Content-Type", "text/plain")];
     headers.extend(vclock.map(|vclock| ("X-Riak-Vclock", vclock)));

@@ -21,7 +21,7 @@ const IGNORED_HEADERS: [&str; 2] = ["connection", "date"];
 /// Parts of the request line that identify requests over many keys.
 const LISTINGS: [&str; 3] = ["/index/", "keys=", "buckets="];
 
-/// Sends a recorded request, and returns the response without the ignored header fields.
+/// The response lacks the ignored header fields.
 fn send_request(to: SocketAddr, request: &Parts, body: &str) -> Response {
     let headers = request.headers.iter();
     let headers: Vec<(&str, &str)> =

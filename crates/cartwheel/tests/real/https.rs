@@ -27,7 +27,7 @@ impl Authority {
         self.0.join("ca.pem")
     }
 
-    /// Creates a certificate for a node, in the directory of the node.
+    /// `name` and `dir` are those of a node.
     pub fn certify(&self, name: &str, dir: &Path) {
         let hosts = ["--host".as_ref(), "127.0.0.1".as_ref()];
         let [ca, dir] = [self.0.as_os_str(), dir.as_os_str()];
@@ -37,7 +37,7 @@ impl Authority {
         );
     }
 
-    /// Creates a certificate for a user, in the directory of the authority.
+    /// The files are written to the directory of the authority.
     pub fn certify_user(&self, name: &str) -> Identity {
         let ca = self.0.as_os_str();
         cert(&["client".as_ref(), name.as_ref(), "--ca".as_ref(), ca, "-o".as_ref(), ca]);
@@ -66,7 +66,7 @@ fn cert(words: &[&std::ffi::OsStr]) {
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
 }
 
-/// Returns the TLS settings for peers of a node that uses the certificate `name`.
+/// `name` is the name of the node's certificate.
 pub fn peer_tls_config(authority: &Authority, name: &str) -> String {
     let ca = authority.ca();
     format!("[tls]\nca = \"{}\"\ncertificate = \"{name}.pem\"\nkey = \"{name}.key\"\n", ca.display())
@@ -83,7 +83,6 @@ pub fn client_tls_config(authority: &Authority, node: &Node) -> String {
 /// The path of a certificate and its key, without the extensions.
 pub struct Identity(PathBuf);
 
-/// A client that trusts one certificate authority.
 #[derive(Clone)]
 pub struct Client(Arc<ClientConfig>);
 
@@ -128,7 +127,6 @@ impl Client {
         http::exchange(&mut stream, &to.to_string(), method, path, &headers, body)
     }
 
-    /// Starts TLS on an existing connection.
     pub fn connect_over(
         &self,
         stream: std::net::TcpStream,
@@ -139,7 +137,7 @@ impl Client {
         StreamOwned::new(connection, stream)
     }
 
-    /// Connects to `to`, and returns the first byte that the other side sends after the handshake.
+    /// The result is the first byte after the handshake.
     pub fn read_first_byte(&self, to: SocketAddr, name: &str) -> io::Result<u8> {
         use std::io::{Read, Write};
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;

@@ -18,7 +18,7 @@ fn single_node(dir: &tempfile::TempDir, config: &str) -> Node {
     node
 }
 
-/// Sends bytes to the node, and returns everything that it sends until it closes the connection.
+/// Returns everything that the node sends until it closes the connection.
 fn send_bytes(node: &Node, bytes: &[u8]) -> String {
     let mut stream = TcpStream::connect(node.http).expect("connected");
     stream.set_read_timeout(Some(WAIT_MAX)).expect("set");

@@ -1,5 +1,3 @@
-//! Tests listings of keys and buckets and index queries, over HTTP and protocol buffers.
-
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
@@ -51,7 +49,7 @@ fn write_all(to: SocketAddr, puts: impl Iterator<Item = RpbPutReq>) {
     (0..unanswered).for_each(|_| drop(client.expect::<RpbPutResp>().expect("written")));
 }
 
-/// Returns the JSON objects of a chunked body.
+/// The body must be chunked.
 fn objects(response: &Response) -> Vec<Value> {
     assert_eq!(response.header("transfer-encoding"), Some("chunked"));
     let (mut rest, mut body) = (response.body.as_bytes(), Vec::new());

@@ -26,7 +26,7 @@ fn member_status(report: &ClusterReport, name: &str) -> String {
 }
 
 impl Cluster {
-    /// Starts a new node that knows the founders, and waits until all members know it.
+    /// The new node knows the founders. The function waits until all members know it.
     pub fn start_new_node(&mut self, name: &str) {
         let mut node = Node::new(&self.dir, name);
         let founders: Vec<(&str, SocketAddr)> =
@@ -149,7 +149,7 @@ fn members_join_leave_and_are_replaced_under_load() {
     assert_removed_member_is_refused(&mut cluster);
 }
 
-/// Starts n2 again, which was removed as dead, with its old disk. The cluster must refuse it.
+/// n2 was removed as dead, and returns with its old disk.
 fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     cluster.nodes[1].start();
     let returned = &cluster.nodes[1];

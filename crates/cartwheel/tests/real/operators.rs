@@ -9,7 +9,7 @@ use cartwheel_node::{AdminAnswer, ClusterReport};
 use crate::cluster::{Cluster, Node, cartwheel, free_address, wait_until};
 use crate::http::{get, put, send};
 
-/// Returns the exit status and the error message, which must have a single line.
+/// The error message must have a single line.
 fn status_and_error(Output { status, stderr, .. }: Output) -> (Option<i32>, String) {
     let stderr = String::from_utf8(stderr).expect("text");
     assert_eq!(stderr.trim_end().lines().count(), 1, "{stderr}");
@@ -45,7 +45,6 @@ fn refused_commands_print_one_line_with_a_solution() {
     assert_refused(output, 1, &nobody);
 }
 
-/// Answers one request with `body`.
 fn answer_once(body: String) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("bound");

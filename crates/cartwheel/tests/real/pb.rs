@@ -39,7 +39,6 @@ impl Client {
         Self { stream: Box::new(stream), buffer: BytesMut::new() }
     }
 
-    /// Sends a message without waiting for the response.
     pub fn send(&mut self, message: &impl CodedMessage) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         frame::put(&mut bytes, message);
@@ -55,7 +54,7 @@ impl Client {
         self.stream.write_all(&bytes)
     }
 
-    /// Returns the next frame, or `None` if the node has closed the connection.
+    /// Returns `None` if the node has closed the connection.
     pub fn receive(&mut self) -> io::Result<Option<Frame>> {
         loop {
             if let Some(frame) = frame::take(&mut self.buffer, RESPONSE_BYTES_MAX).expect("a frame") {
@@ -69,7 +68,6 @@ impl Client {
         }
     }
 
-    /// Sends a message, and returns the response.
     pub fn ask<M: CodedMessage + Default>(&mut self, message: &impl CodedMessage) -> Result<M, String> {
         self.send(message).expect("sent");
         self.expect()
@@ -134,7 +132,6 @@ pub fn put(bucket: &str, key: &str, value: &str) -> RpbPutReq {
     RpbPutReq { bucket: bytes(bucket), key: Some(bytes(key)), content, ..RpbPutReq::default() }
 }
 
-/// Starts the node, and returns it with its protocol-buffers address.
 pub fn single_node(dir: &tempfile::TempDir, lines: &str) -> (Node, SocketAddr) {
     let mut node = Node::new(dir, "n1");
     node.configure("test", &[("n1", node.peer)]);
@@ -144,7 +141,6 @@ pub fn single_node(dir: &tempfile::TempDir, lines: &str) -> (Node, SocketAddr) {
     (node, pb)
 }
 
-/// Starts the nodes, and returns them with their protocol-buffers addresses.
 pub fn three_nodes() -> (Cluster, [SocketAddr; 3]) {
     let addresses = [free_address(), free_address(), free_address()];
     let cluster = Cluster::of_three_each(|index| format!("pb = \"{}\"", addresses[index]));

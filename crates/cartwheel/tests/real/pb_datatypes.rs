@@ -1,4 +1,4 @@
-//! Tests data types over protocol buffers, with the requests of Riak's clients.
+//! The requests are those that Riak's clients send.
 
 use cartwheel_riak::pb::message::{
     CounterOp, DtFetchReq, DtFetchResp, DtOp, DtType, DtUpdateReq, DtUpdateResp, RpbCounterGetReq,

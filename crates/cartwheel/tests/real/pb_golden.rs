@@ -68,7 +68,7 @@ struct Replay {
 }
 
 impl Replay {
-    /// Sends a request, and returns the response. The parts of a stream are joined, so that they can be decoded as one message.
+    /// The parts of a streamed response are joined, so that they can be decoded as one message.
     fn send_request(&mut self, request: &Frame) -> Frame {
         self.client.send_frame(request).expect("sent");
         let (is_streamed, mut body) = (is_streamed(request), BytesMut::new());
@@ -84,7 +84,6 @@ impl Replay {
         }
     }
 
-    /// Sends a recorded request, and compares the responses.
     fn compare(&mut self, Exchange { name, request, answers }: &Exchange) -> Result<(), String> {
         let request = match name.as_str() {
             "garbage get body" => request,
@@ -119,7 +118,7 @@ fn is_streamed(Frame { code, body }: &Frame) -> bool {
     }
 }
 
-/// Returns the recorded response as a single message, or `None` if the recording does not contain all of it.
+/// Joins the parts into one message. Returns `None` if the recording does not contain all of them.
 fn recorded_response(name: &str, answers: &[ResponsePart]) -> Option<Frame> {
     let parts: Option<Vec<&Frame>> = answers
         .iter()

@@ -7,7 +7,6 @@ use tempfile::TempDir;
 
 use crate::cluster::{Node, cartwheel, free_address, wait_until};
 
-/// Starts a node that must refuse to start, and returns its error message.
 fn start_error(node: &Node) -> String {
     error_line(cartwheel().arg("serve").arg("--config").arg(node.config()))
 }
@@ -28,7 +27,7 @@ fn assert_contains_all(line: &str, words: &[&str]) {
     }
 }
 
-/// Creates a node that is the only member of its cluster, with an existing data directory.
+/// The node has run once, so it has a data directory.
 fn single_node(dir: &TempDir) -> Node {
     let mut node = Node::new(dir, "n1");
     node.configure("shop", &[("n1", node.peer)]);

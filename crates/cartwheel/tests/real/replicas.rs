@@ -7,7 +7,7 @@ use crate::http::{get, put, send};
 const KEYS: usize = 200;
 
 impl Cluster {
-    /// Sets `n_val` of a bucket, and waits until every node knows it.
+    /// Waits until every node knows the new value.
     fn set_replicas(&self, bucket: &str, n_val: u8) {
         let path = format!("/buckets/{bucket}/props");
         let props = format!(r#"{{"props":{{"n_val":{n_val}}}}}"#);

@@ -38,7 +38,6 @@ to = ["oscar"]
 permissions = ["cartwheel.admin"]
 "#;
 
-/// Returns the hash that `cartwheel security hash` prints for a password.
 pub fn hash(password: &str) -> String {
     let mut hashing = cartwheel()
         .args(["security", "hash"])

@@ -6,7 +6,7 @@ use crate::cluster::{Node, cartwheel, wait_until};
 use crate::http;
 use crate::https::{Authority, Client, client_tls_config};
 
-/// Starts three nodes that also have HTTPS addresses.
+/// The addresses in the result are those for HTTPS.
 fn cluster(dir: &tempfile::TempDir, authority: &Authority) -> Vec<(Node, SocketAddr)> {
     let nodes: Vec<Node> = ["n1", "n2", "n3"].map(|name| Node::new(dir, name)).into();
     let members: Vec<(String, SocketAddr)> =
@@ -35,14 +35,14 @@ fn as_oscar(https: SocketAddr, authority: &Authority, words: &[&str]) -> (bool, 
     (done.status.success(), String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned())
 }
 
-/// Runs `cartwheel admin security`, which must succeed, and returns its output.
+/// Panics if the command fails.
 fn run_security(node: &Node, words: &[&str]) -> String {
     let (done, output) = node.admin(&[&["security"], words].concat());
     assert!(done, "{words:?}: {output}");
     output
 }
 
-/// Adds users and grants: Alice and Bob may use the carts, and Oscar has no permissions yet.
+/// Alice and Bob may use the carts, and Oscar has no permissions yet.
 fn add_users(n1: &Node) {
     let run_security = |words: &[&str]| run_security(n1, words);
     assert_eq!(run_security(&["status"]), "Disabled\n");

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::{get, put, send};
 
 impl Node {
-    /// Runs `cartwheel admin` on this node. The function returns whether it succeeded, and its output.
+    /// Returns whether the command succeeded, and its output.
     pub fn admin(&self, words: &[&str]) -> (bool, String) {
         let url = format!("http://{}", self.http);
         let Output { status, stdout, stderr } =

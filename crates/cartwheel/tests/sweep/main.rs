@@ -1,5 +1,3 @@
-//! Tests `cartwheel sweep` with the built binary.
-
 mod merging;
 mod readers;
 mod refused;
@@ -10,7 +8,6 @@ use std::process::{Command, Output};
 
 const SCENARIO: &str = include_str!("../small.toml");
 
-/// Three values are each run with two seeds.
 const SIX_RUNS: [&str; 4] = ["--vary", "r=1,2,3", "--seeds", "2"];
 
 /// Creates a directory that contains the scenario as `small.toml`.
@@ -36,7 +33,7 @@ fn run_six(directory: &Path, args: &[&str]) -> String {
     run_successfully(directory, &[&["small.toml"], &SIX_RUNS[..], args].concat())
 }
 
-/// Runs a sweep that must be refused as bad input. It returns the error message, which must have a single line.
+/// Returns the error message, which must have a single line.
 fn run_refused(directory: &Path, args: &[&str]) -> String {
     let output = sweep(directory, args);
     let error = String::from_utf8(output.stderr).unwrap();
@@ -49,7 +46,7 @@ fn read_file(directory: &Path, name: &str) -> Vec<u8> {
     std::fs::read(directory.join(name)).unwrap()
 }
 
-/// Returns the names of all files in the directory except the scenario.
+/// Omits the scenario file.
 fn list_files(directory: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(directory).unwrap();
     let mut names: Vec<String> =

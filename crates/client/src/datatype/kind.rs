@@ -25,10 +25,10 @@ pub trait Kind: sealed::Seal {
     const SHOWN_BY_RIAK: bool = true;
     #[doc(hidden)]
     fn value(value: DtValue) -> Self::Value;
-    /// Encodes the operations. `None`: there are none.
+    /// Returns `None` if there are no operations.
     #[doc(hidden)]
     fn op(ops: &Self::Ops) -> Option<DtOp>;
-    /// Checks whether the operations remove something, which requires a context.
+    /// A removal requires a context.
     #[doc(hidden)]
     fn removes(_: &Self::Ops) -> bool {
         false

@@ -39,7 +39,7 @@ const ERROR_PREFIXES: [ErrorPrefix; 27] = [
 /// Words within other messages that refuse a request.
 const REFUSALS: [&str; 2] = ["is not followed by its message", "removes already wait for"];
 
-/// Converts a node's error message to an error. If the message does not say that nothing was done, the error gets `fate`.
+/// If the message does not say that nothing was done, the error gets `fate`.
 pub(crate) fn parse_error(text: &str, fate: Fate) -> Error {
     match text {
         "match_found" => return Error::Condition(UnmetCondition::Found),
