@@ -5,7 +5,6 @@ use cartwheel_sim::report::Counter;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::{Report, Scenario, replay, run};
 
-/// Returns a scenario with three nodes, which lasts for `seconds`.
 fn scenario(seconds: u32, tables: &str) -> Scenario {
     let text = format!(
         "name = \"small\"\nabout = \"\"\nduration = \"{seconds}s\"\nsettle = \"60s\"\n[cluster]\nnodes = 3\n{tables}"

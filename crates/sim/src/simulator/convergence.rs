@@ -45,7 +45,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Checks whether all homes of every key agree. They must have the same versions.
+    /// Requires the same versions on all homes of every key.
     ///
     /// For plain values, versions of the same writes are enough. A request that was executed twice can make two.
     fn homes_agree(&self) -> bool {
@@ -59,7 +59,6 @@ impl Simulator<'_> {
             || has_plain_values && self.homes_have_same(|one, other| writes(one) == writes(other))
     }
 
-    /// Checks whether the states on all homes of each key are the same according to `is_same`.
     fn homes_have_same(&self, is_same: impl Fn(&Siblings, &Siblings) -> bool) -> bool {
         let ring = self.latest_ring();
         self.clients.keys().iter().all(|key| {

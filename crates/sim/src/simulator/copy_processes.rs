@@ -104,7 +104,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Stops the original, and restarts the node on the disk of the copy process.
+    /// The node restarts on the disk of the copy process.
     fn replace_original(&mut self, of: u32) {
         let Some(copy) = self.copy_processes.by_node.remove(&of) else { return };
         self.stop_copy_process(of);
@@ -115,7 +115,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Connects the copy process to `peer`, which accepts only one process of each node.
+    /// `peer` accepts only one process of each node.
     fn connect_copy(&mut self, of: u32, peer: u32) {
         let original = self.processes[of as usize].node.as_ref().map(|node| node.status().boot_id());
         let CopyProcesses { by_node, callers, .. } = &mut self.copy_processes;

@@ -43,7 +43,7 @@ impl Simulator<'_> {
         self.start_next_job(node);
     }
 
-    /// Adds a sync to the queue, unless one is waiting there already.
+    /// Does nothing if a sync is waiting in the queue already.
     pub(super) fn enqueue_sync(&mut self, node: u32) {
         let device = &mut self.processes[node as usize].device;
         if !std::mem::replace(&mut device.is_sync_queued, true) {
@@ -52,7 +52,7 @@ impl Simulator<'_> {
         self.start_next_job(node);
     }
 
-    /// Ends the job that the device was working on, and starts the next one.
+    /// The device then starts its next job.
     pub(super) fn finish_job(&mut self, node: u32) {
         self.processes[node as usize].device.is_busy = false;
         self.start_next_job(node);

@@ -161,7 +161,7 @@ impl Disk {
         self.log.unsynced().map(|update| &update.key)
     }
 
-    /// Returns the partitions whose hash trees do not match their records.
+    /// A tree is wrong if it does not match the records of its partition.
     pub fn wrong_trees(&self) -> Vec<Partition> {
         if self.has_right_trees.get() {
             return Vec::new();
@@ -241,7 +241,7 @@ impl Disk {
         leaves.iter().flat_map(of_leaf).collect()
     }
 
-    /// Returns a page of the records of `partition` that have no hints.
+    /// Skips records with hints.
     pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
         let bits = self.partitions.trailing_zeros();
         let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
@@ -262,7 +262,7 @@ impl Disk {
         scan.of(records, self.partitions, indexer)
     }
 
-    /// Returns a page of the keys that have only tombstones and no hints.
+    /// Skips keys that also have a value or a hint.
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Page {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let keys = self.tombstones.range((start, Bound::Unbounded));

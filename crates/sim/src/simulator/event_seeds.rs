@@ -56,7 +56,7 @@ impl Subject {
         Self(key.token().0)
     }
 
-    /// Creates the subject for a partition, or for anything else that has a number.
+    /// `number` identifies a partition, or anything else that has a number.
     pub fn number(number: u32) -> Self {
         Self(u64::from(number) + 1)
     }
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use quickcheck::quickcheck;
 
-    /// Returns the first random number of each event. An event is a time, a link and a subject.
+    /// An event is a time, a link and a subject.
     fn first_numbers(events: &[(u16, bool, u8)]) -> Vec<u64> {
         let mut seeds = EventSeeds::new(Streams::new(1));
         let mut draw = |(at_ms, back, subject): &(u16, bool, u8)| {

@@ -138,7 +138,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Loses the records of `keys` on the disk of `node`. `lose` loses one record, and returns whether it existed.
+    /// `lose` loses one record, and returns whether it existed.
     fn lose_records(&mut self, node: u32, keys: &[u32], lose: fn(&mut Disk, &Key) -> bool, counter: Counter) {
         for key in keys {
             let key = self.clients.keys()[*key as usize].clone();
@@ -251,7 +251,7 @@ impl Simulator<'_> {
         self.keep_down(node, was_running, lasts);
     }
 
-    /// Stops a node cleanly. The node starts again after `lasts`.
+    /// The stop is clean, unlike a kill or a power cut.
     fn restart(&mut self, node: u32, lasts: Span) {
         let was_running = self.processes[node as usize].node.take().is_some();
         if was_running {

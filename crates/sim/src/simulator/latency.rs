@@ -8,7 +8,7 @@ use super::streams::Stream;
 use crate::scenario::latency::{Bucket, Latency};
 
 impl Latency {
-    /// Draws one duration, in nanoseconds.
+    /// The result is in nanoseconds.
     pub fn sample<R: Rng>(&self, stream: &mut Stream<R>) -> u64 {
         match self {
             Self::Fixed { value } => value.ns(),

@@ -45,7 +45,7 @@ impl Simulator<'_> {
         self.begin_listing((number % nodes) as u32, number / nodes);
     }
 
-    /// Starts the listing with this number at `node`. It returns `None` if the node is down.
+    /// Returns `None` if the node is down.
     fn begin_listing(&mut self, node: u32, number: u64) -> Option<CallId> {
         self.listings.begun += 1;
         self.processes[node as usize].node.as_ref()?;
@@ -91,7 +91,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Requests the next part of a listing, unless its node has restarted.
+    /// Does nothing if the node has restarted.
     pub(super) fn continue_listing(&mut self, node: u32, start: u32, call: CallId) {
         if self.processes[node as usize].starts == start {
             self.handle(node, Input::Coverage(CoverageRequest { call, op: CoverageOp::Next }));

@@ -53,7 +53,7 @@ impl Budget {
         Self { lossy_nodes_max, ..of_cluster }
     }
 
-    /// Checks whether `node` may lose data. If so, the budget counts it as a node that has lost data.
+    /// If the result is true, the budget counts `node` as a node that has lost data.
     pub fn may_lose_data(&mut self, node: u32) -> bool {
         if self.lossy_nodes.contains(&node) {
             return true;
@@ -93,7 +93,6 @@ impl Budget {
     }
 }
 
-/// Returns the node that can lose data because of `fault`.
 fn lossy_node(fault: &Fault) -> Option<u32> {
     match fault {
         Fault::WipeDisk { node, .. }
@@ -138,7 +137,7 @@ pub struct Nemesis {
 }
 
 impl Nemesis {
-    /// Creates a nemesis that uses the weights of `spec`. `keys` is the number of keys in the workload.
+    /// `keys` is the number of keys in the workload.
     pub fn new(spec: NemesisSpec, cluster: &ClusterSpec, keys: u32, streams: Streams) -> Self {
         let stream = streams.stream(Component::Nemesis);
         Self {
@@ -197,7 +196,7 @@ impl Nemesis {
         Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(1_000_000))
     }
 
-    /// Draws a fault of `kind` at `node`. The function returns `None` if the budget does not allow it.
+    /// Returns `None` if the budget does not allow the fault.
     fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Option<Fault> {
         let fault = self.draw_settings(kind, lasts, node)?;
         self.budget.allows(&fault, down).then_some(fault)
@@ -285,14 +284,14 @@ impl Nemesis {
         Fault::SetBucketProps { at, node, bucket, n_val, node_confirms, allow_mult, last_write_wins }
     }
 
-    /// Returns a spare node that is not used yet, and counts it as a member.
+    /// The node counts as a member from now on.
     fn take_spare(&mut self) -> Option<u32> {
         let spare = self.spares.next()?;
         self.members += 1;
         Some(spare)
     }
 
-    /// Checks whether a member may leave. At least N members must remain. If so, one member less is counted.
+    /// At least N members must remain. If the result is true, one member less is counted.
     fn may_leave(&mut self) -> bool {
         let may = self.members > self.members_min;
         self.members -= u32::from(may);
@@ -319,7 +318,7 @@ impl Nemesis {
         drawn.map_or(FaultKind::Crash, |at| weights[at].0)
     }
 
-    /// Draws a set of nodes for one side of a partition. It returns `None` if one of the sides is empty.
+    /// Returns `None` if one side of the partition would be empty.
     fn draw_side(&mut self) -> Option<Vec<u32>> {
         let side: Vec<u32> = (1..=self.nodes).filter(|_| self.stream.below(2) == 1).collect();
         (!side.is_empty() && side.len() < self.nodes as usize).then_some(side)

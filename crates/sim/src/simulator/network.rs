@@ -37,9 +37,9 @@ pub struct Network {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkFault {
-    /// No message arrives. The opposite direction is a separate link.
+    /// The opposite direction is a separate link, and is not affected.
     Cut,
-    /// Replies to reads and writes do not arrive. All other messages do.
+    /// Only replies to reads and writes are affected.
     AcksDropped,
     /// The latency of all messages is multiplied by this factor.
     Slow(u32),
@@ -134,7 +134,7 @@ impl Network {
         self.changed_ns.insert((from, to), now_ns);
     }
 
-    /// Removes one fault of this kind from the link `from` → `to`. Equal faults of the link remain.
+    /// If the link has several equal faults, only one is removed.
     pub fn remove_fault(&mut self, now_ns: u64, from: u32, to: u32, fault: LinkFault) {
         let Some(faults) = self.faults.get_mut(&(from, to)) else { return };
         if let Some(at) = faults.iter().position(|other| *other == fault) {

@@ -78,7 +78,7 @@ impl DiskErrors {
         now_ns < until_ns && draws().below(u64::from(one_in)) == 0
     }
 
-    /// Decides whether `op` fails now. If so, the function returns the counter for the error.
+    /// Returns the counter for the error if `op` fails.
     fn fails_op(self, op: &StorageOp, now_ns: u64, draws: impl FnOnce() -> Draws) -> Option<Counter> {
         let ((until_ns, one_in), counter) = match op {
             StorageOp::Apply { .. } | StorageOp::SaveCluster { .. } => (self.writes, Counter::WriteErrors),
@@ -267,7 +267,7 @@ impl Simulator<'_> {
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
     }
 
-    /// Schedules a timer event for the next timeout of the node, unless an earlier one is scheduled already.
+    /// Does nothing if an earlier timer event is scheduled already.
     pub(super) fn schedule_timer(&mut self, node: u32) {
         let process = &mut self.processes[node as usize];
         let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
@@ -414,7 +414,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Writes the next batch to the journal. It returns whether a sync of the batch has to be scheduled.
+    /// Returns whether a sync of the batch has to be scheduled.
     pub(super) fn write_batch(&mut self, node: u32) -> bool {
         let written = self.processes[node as usize].disk.log.write();
         written.unwrap_or_else(|_| {

@@ -74,7 +74,7 @@ impl<E> Queue<E> {
         self.soon[place] = entry;
     }
 
-    /// Returns all scheduled events with their times, in no particular order.
+    /// The events come in no particular order.
     pub fn iter(&self) -> impl Iterator<Item = (u64, &E)> {
         let entries = self.soon.iter().chain(self.heap.iter().map(|Reverse(entry)| entry));
         entries.map(|entry| (entry.at(), &self.events[entry.slot()]))

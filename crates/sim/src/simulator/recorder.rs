@@ -81,7 +81,7 @@ impl Recorder {
         self.recording.steps.push(Step { text, ..message.step(index, at_ns, lane, what) });
     }
 
-    /// Records a message to a peer. `arrivals` has a time for each copy: none if it is lost, two if it is duplicated.
+    /// `arrivals` has a time for each copy of the message: none if it is lost, two if it is duplicated.
     pub fn record_send(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -138,7 +138,7 @@ impl Recorder {
         }
     }
 
-    /// Removes the message that arrives now from those under way, and returns its index.
+    /// Returns the index of the message.
     fn take_arrived(&mut self, at: u64, from: u32, to: u32) -> Option<usize> {
         let due = (from, to, at);
         let waiting = self.under_way.get_mut(&due)?;

@@ -41,7 +41,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Begins the phase of rest, because all homes agree. It ends the run if the scenario has no such phase.
+    /// Call this when all homes agree. It ends the run if the scenario has no phase of rest.
     pub(super) fn begin_rest(&mut self) {
         if self.scenario.rest.is_zero() || !self.scenario.cluster.converges() {
             self.converged = true;
@@ -66,7 +66,7 @@ impl Simulator<'_> {
         }
     }
 
-    /// Reads the next `count` keys. Each key is always read through the same node, as by a client that knows only one node.
+    /// Each key is always read through the same node, as by a client that knows only one node.
     pub(super) fn read_keys(&mut self, count: u64) {
         self.oracle.stale_reads.are_clients_done = true;
         let nodes = self.serving_nodes();

@@ -19,7 +19,6 @@ pub(super) struct SettingTask {
 pub(super) enum SettingState {
     /// The operator has not sent a request yet.
     Open,
-    /// The operator waits for the reply to this request.
     Requested(CallId),
     Done,
 }

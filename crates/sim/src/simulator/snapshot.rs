@@ -90,14 +90,14 @@ impl Simulator<'_> {
         recorder.finish(end)
     }
 
-    /// Checks whether the run is over, because the cluster has converged or the time limit of the scenario is reached.
+    /// A run is over when the cluster has converged or the time limit of the scenario is reached.
     fn is_over(&self) -> bool {
         // The phase of rest has its own end, which can be after the time limit.
         let is_time_up = self.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
         self.converged || is_time_up || self.queue.is_empty()
     }
 
-    /// Returns the time at which the run ended. The result is only valid if the run is over.
+    /// The result is only valid if the run is over.
     fn end_ns(&self) -> u64 {
         if self.converged { self.now } else { self.time_limit_ns() }
     }
@@ -228,7 +228,7 @@ impl Simulator<'_> {
     }
 }
 
-/// Describes a read or an update of `key`. It returns `None` for all other requests.
+/// Returns `None` unless `op` is a read or an update of `key`.
 fn describe_op(op: &StorageOp, key: &Key) -> Option<String> {
     match op {
         StorageOp::Read { key: read } if read == key => Some("to read it".into()),

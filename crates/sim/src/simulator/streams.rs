@@ -23,13 +23,13 @@ pub enum Component {
     Clock { node: u32 },
     /// The seed of a node's core. It depends on the time of the start, so that earlier starts can be left out.
     Boot { node: u32, at_ns: u64 },
-    /// The choices of a client.
+    /// All choices of a client except its crashes.
     Client { client: u32 },
     /// The faults, and their times.
     Nemesis,
     /// The options of a swarm scenario.
     Swarm,
-    /// The mutations of the scenarios in a corpus.
+    /// Only campaigns with a corpus use this stream.
     Mutation,
     /// The crashes of a client.
     Outages { client: u32 },
@@ -89,7 +89,6 @@ pub struct Stream<R = ChaCha8Rng>(R);
 pub type Draws = Stream<SplitMix64>;
 
 impl<R: Rng> Stream<R> {
-    /// Draws a number that is uniformly distributed over all values of `u64`.
     pub fn bits(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -114,7 +113,7 @@ impl<R: Rng> Stream<R> {
         })
     }
 
-    /// Draws a number from `low..=high`.
+    /// Both bounds are included.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low).saturating_add(1))
     }
@@ -163,7 +162,6 @@ impl TryRng for SplitMix64 {
 /// 2^64 divided by the golden ratio.
 const GOLDEN: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// Derives a seed from another seed and one more word.
 pub fn mix(seed: u64, word: u64) -> u64 {
     scatter(seed.wrapping_add(GOLDEN) ^ word.wrapping_mul(0xD6E8_FEB8_6659_FD93))
 }

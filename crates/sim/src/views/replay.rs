@@ -24,13 +24,12 @@ pub struct Question {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplayError {
-    /// The scenario has no such node. Its number of nodes includes the spare ones.
+    /// `nodes` includes the spare ones.
     #[error("--node {given}: no such node; allowed: {}", nodes_to(*.nodes))]
     Node { given: String, nodes: u32 },
     /// No client of the scenario writes this key, or several buckets have a key with this short name.
     #[error("--key {given}: no such key; allowed: {}", abbreviate(.keys))]
     Key { given: String, keys: Vec<String> },
-    /// The run ends before the given time.
     #[error("--until {}: the run is over by then; allowed: 0s to {}", exact_seconds(.given.ns()), exact_seconds(*.end_ns))]
     After { given: Span, end_ns: u64 },
 }
@@ -39,7 +38,7 @@ fn nodes_to(last: u32) -> String {
     if last == 1 { "n1".into() } else { format!("n1 to n{last}") }
 }
 
-/// Lists `names`. If the list is long, only the first and the last name appear.
+/// Keeps only the first and the last name of a long list.
 fn abbreviate(names: &[String]) -> String {
     const NAMED_MAX: usize = 6;
     match names {
@@ -76,11 +75,10 @@ pub struct Situation {
     pub under_way: Vec<PendingMessage>,
     /// `None`: the run is not over yet.
     pub verdict: Option<String>,
-    /// Explanations of what went wrong.
     pub findings: Vec<String>,
 }
 
-/// A key, with its place in the latest ring.
+/// The place refers to the latest ring.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyPlace {
     pub key: String,
@@ -154,9 +152,7 @@ pub struct HomeHints {
 /// A node's view of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct View {
-    /// The node accepts client requests.
     pub serves: bool,
-    /// The version of the ring that the node uses.
     pub ring: String,
     pub phase: Option<String>,
     pub members: Vec<MemberView>,
@@ -189,7 +185,6 @@ impl View {
     }
 }
 
-/// A node's view of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
     pub node: String,
@@ -206,8 +201,8 @@ pub struct PendingMessage {
     pub kind: String,
     pub text: String,
     pub keys: Vec<String>,
-    /// The time at which it was sent, in nanoseconds of simulated time.
+    /// The time is simulated time.
     pub sent_ns: u64,
-    /// The time at which it will arrive, if that is known.
+    /// `None`: the time of arrival is not known.
     pub due_ns: Option<u64>,
 }

@@ -16,7 +16,6 @@ pub use crate::scenario::{Counter, Promise};
 use crate::scenario::ExpectSpec;
 use crate::views::timeline::TimelineEntry;
 
-/// The violations of one promise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violations {
     pub count: u64,
@@ -25,7 +24,7 @@ pub struct Violations {
 }
 
 impl Violations {
-    /// The limit for `examples`. Further violations are only counted.
+    /// Further violations are only counted.
     pub const EXAMPLES_MAX: usize = 20;
 }
 
@@ -51,7 +50,7 @@ pub struct Report {
     pub trace_digest: String,
     pub simulated_ns: u64,
     pub events: u64,
-    /// The number of messages that nodes sent to each other, including lost ones.
+    /// Only messages between nodes count, including lost ones.
     pub messages_sent: u64,
     /// The size of the messages that nodes received from each other, in bytes, without frames.
     pub bytes_received: u64,
@@ -62,7 +61,6 @@ pub struct Report {
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
     pub counters: BTreeMap<Counter, u64>,
-    /// The number of hints that were never delivered.
     pub hints_left: u64,
     pub unfinished: Vec<String>,
     pub acked_writes: u64,
@@ -132,7 +130,7 @@ impl Report {
         lost.chain(diverged).chain(broken).chain(unfinished).collect()
     }
 
-    /// Returns the value of `counter`, which is 0 if the event never happened.
+    /// Returns 0 if the event never happened.
     pub fn count(&self, counter: Counter) -> u64 {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
@@ -177,7 +175,7 @@ fn at_least(what: &str, found: u64, min: u64) -> Expectation {
     Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
 }
 
-/// Formats a share between 0 and 1 as a percentage with three decimals.
+/// `part` is between 0 and 1. The result has three decimals.
 pub(crate) fn percent(part: f64) -> String {
     format!("{:.3} %", part * 100.0)
 }

@@ -46,7 +46,7 @@ pub struct TraceDigest {
 }
 
 impl TraceDigest {
-    /// Adds one input to the digest. It returns the size of the input, in bytes.
+    /// Returns the size of the input, in bytes.
     pub fn add(&mut self, now_ns: u64, node: u32, input: &Input) -> u64 {
         if self.bytes.as_slice().len() >= HASHED_BYTES_MIN {
             let before = self.value();

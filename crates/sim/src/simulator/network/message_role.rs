@@ -11,11 +11,11 @@ use crate::simulator::event_seeds::Subject;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// A request. Its replies name this operation of the sender.
+    /// The replies name this operation of the sender.
     Request(OpId, Subject),
-    /// A reply to this operation of the receiver. More replies may follow.
+    /// The operation is the receiver's. More replies may follow.
     PartialReply(OpId),
-    /// The last reply to this operation of the receiver.
+    /// The operation is the receiver's.
     FinalReply(OpId),
     OneWay,
 }

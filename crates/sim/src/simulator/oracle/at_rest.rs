@@ -14,7 +14,7 @@ use super::{Findings, Promise, seconds};
 #[derive(Debug, Default)]
 pub struct RestOracle {
     converged_ns: Option<u64>,
-    /// The time of the latest work, or the time at which the cluster converged if there was none.
+    /// If there was no work, this is the time at which the cluster converged.
     pub last_work_ns: u64,
     count: u64,
     last: String,
@@ -47,7 +47,7 @@ impl RestOracle {
     }
 }
 
-/// Describes the work in `output`. The function returns `None` if the node only reads data or reports its status.
+/// Returns `None` if the node only reads data or reports its status.
 fn describe_work(output: &Output) -> Option<String> {
     match output {
         Output::Storage(request) => match &request.op {

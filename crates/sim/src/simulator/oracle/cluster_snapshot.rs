@@ -73,7 +73,7 @@ impl<'a> ClusterSnapshot<'a> {
         self.processes.get(node.0 as usize - 1)?.status()
     }
 
-    /// Returns the status of each running node.
+    /// Skips nodes that are down.
     pub fn statuses(&self) -> impl Iterator<Item = Status<'a>> + use<'a> {
         self.processes.iter().filter_map(Process::status)
     }

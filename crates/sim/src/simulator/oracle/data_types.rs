@@ -142,7 +142,6 @@ fn has_seen(remove: &Change, dot: Dot) -> bool {
     remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
 }
 
-/// Describes the problem if `sum` cannot be the result of `increments`.
 fn find_wrong_sum(sum: i128, increments: &[(&Change, i64)]) -> Option<String> {
     let of = |is_acked: bool| {
         increments.iter().filter(move |(change, _)| change.is_acked == is_acked).map(|(_, amount)| *amount)

@@ -5,12 +5,11 @@ use cartwheel_core::version::Policy;
 use super::Promise;
 use crate::views::report::Violations;
 
-/// The violations of each promise that applies to a run.
+/// Has an entry only for the promises that apply to the run.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub struct Findings(BTreeMap<Promise, Violations>);
 
 impl Findings {
-    /// The result contains the promises that apply under `policy`.
     pub fn new(policy: Policy) -> Self {
         let applicable = Promise::ALL.into_iter().filter(|promise| promise.applies_under(policy));
         Self(applicable.map(|promise| (promise, Violations::default())).collect())

@@ -63,7 +63,7 @@ impl HandoffOracle {
         self.check_last_copy(snapshot, removal, findings);
     }
 
-    /// Checks the deletion of the hint for `home`. If `is_gone` is set, the node drops the record too.
+    /// If `is_gone` is set, the node drops the record too.
     pub fn on_hint_deleted(
         &self,
         snapshot: &ClusterSnapshot<'_>,

@@ -170,7 +170,7 @@ mod tests {
         }]
     }
 
-    /// Inspects the disks once a second for ten seconds. `at` returns the hints of each inspection.
+    /// `at` returns the hints of each inspection. There is one per second.
     fn check_for_ten_seconds(at: impl Fn(u64) -> Vec<FoundHint>) -> Vec<String> {
         let (mut oracle, mut findings) = (HintOracle::new(LIMIT), Findings::new(Policy::KeepSiblings));
         (0..10).for_each(|second| oracle.check(second * 1_000_000_000, at(second), &mut findings));

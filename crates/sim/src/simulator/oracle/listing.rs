@@ -105,7 +105,7 @@ impl ListingOracle {
         }
     }
 
-    /// A node has updated its record of `key`. `is_found` returns whether the record now has a value.
+    /// `is_found` returns whether the updated record has a value.
     pub fn on_key_changed(&mut self, key: &Key, is_found: impl Fn() -> bool) {
         for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
             if is_found() {
@@ -142,7 +142,7 @@ impl ListingOracle {
 }
 
 impl ActiveListing {
-    /// Checks the entries of a finished listing. `asks_first_homes` is true if no first home can have timed out.
+    /// `asks_first_homes` is true if no first home can have timed out.
     fn check(&self, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
         let returned: BTreeSet<&[u8]> = self.returned.iter().map(|entry| &entry.key[..]).collect();
         let name: fn(&Key) -> &[u8] = match &self.query {

@@ -27,7 +27,7 @@ impl Losses {
         self.damaged.insert(node);
     }
 
-    /// `node` lost its disk, and continues with an empty one or an old copy.
+    /// `node` continues with an empty disk or an old copy.
     pub fn on_disk_lost(&mut self, at_ns: u64, node: NodeId) {
         self.disks.insert(node, at_ns);
     }
@@ -42,7 +42,7 @@ impl Losses {
         self.disks.contains_key(&node) || self.damaged.contains(&node)
     }
 
-    /// Returns whether a fault destroyed the copy of `key` at `node` at `since_ns` or later.
+    /// Counts only faults, at `since_ns` or later.
     pub fn is_lost_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
         let later = |at: Option<&u64>| at.is_some_and(|at| *at >= since_ns);
         later(self.disks.get(&node)) || later(self.keys.get(&(node, key.clone())))

@@ -131,7 +131,7 @@ impl OverlapOracle {
         self.gets.retain(|_, get| !is_lost(&get.key));
     }
 
-    /// An old copy of a disk was put back, with an old ring version on it.
+    /// The restored disk has an old ring version on it.
     pub fn on_disk_restored(&mut self) {
         self.is_contested = true;
     }

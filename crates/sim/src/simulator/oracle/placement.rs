@@ -78,7 +78,7 @@ impl PlacementOracle {
     }
 }
 
-/// Checks whether each partition has `n` distinct homes, or as many as the ring has owners.
+/// A ring with fewer than `n` owners needs only as many homes as it has owners.
 fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     let count = |homes: &[NodeId]| homes.iter().collect::<BTreeSet<_>>().len().min(usize::from(n));
     let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));

@@ -254,7 +254,7 @@ fn find_quorum_problem(needs: QuorumNeeds, homes: &[NodeId], by: &[NodeId]) -> O
     }
 }
 
-/// Describes the problem if the state in a response neither contains the write nor has seen it.
+/// The write is missing if `state` neither contains it nor has seen it.
 fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Siblings) -> Option<String> {
     let knows =
         || truth.of_request(request).is_some_and(|write| truth.is_among(write, &truth.known_in(state)));

@@ -54,7 +54,6 @@ impl ReapedTombstones {
         self.keys.get(key).is_some_and(|known| truth.is_among(write, &known.optional_writes))
     }
 
-    /// Returns whether gets need not return any version of `state`.
     pub fn are_optional(&self, truth: &Truth, key: &Key, state: &Siblings) -> bool {
         truth.of_siblings(state).all(|write| self.is_optional(truth, key, write))
     }

@@ -88,7 +88,6 @@ impl RegularOracle {
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
         let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
-        // Find a write that the get should have returned, and the home that had acknowledged it.
         let missing = get.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
             let place = acked.writes.without(&shown).next()?;
             Some((snapshot.truth.write_at(acked.example?, place)?, home))

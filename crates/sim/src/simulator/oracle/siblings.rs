@@ -21,7 +21,7 @@ impl SiblingOracle {
         self.pruned.push(write);
     }
 
-    /// Returns whether `write` may return, because a past that contained it was pruned.
+    /// A write may return if a past that contained it was pruned.
     pub fn may_return(&self, truth: &Truth, write: WriteId) -> bool {
         self.pruned.iter().any(|pruned| truth.has_seen(*pruned, write))
     }

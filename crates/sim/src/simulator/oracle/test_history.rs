@@ -21,7 +21,6 @@ pub fn dot(node: u64, counter: u64) -> Dot {
     Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter }
 }
 
-/// Returns a version that `request` made, and whose client had seen `past`.
 pub fn version(dot: Dot, past: &[Dot], request: u128) -> Version {
     let past = past.iter().copied().collect();
     Version { dot, past, request: RequestId(request), written_at: WallTime(0), value: Value::Tombstone }

@@ -18,7 +18,7 @@ use crate::simulator::workload::Truth;
 pub struct VersionDrops {
     /// For each write, the replacement in its first justified drop.
     justified: Lookup<WriteId, WriteId>,
-    /// For each write, its first unjustified drop.
+    /// Only the first drop of each write is kept.
     unjustified: BTreeMap<WriteId, VersionDrop>,
 }
 

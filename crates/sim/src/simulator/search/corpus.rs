@@ -28,7 +28,6 @@ pub struct Corpus {
     covered: BTreeSet<(Counter, u32)>,
 }
 
-/// A kept scenario, with the pair that it was the first to reach.
 #[derive(Clone, Debug)]
 pub struct KeptScenario {
     /// The explicit form of the run, which lists all visits and faults with their times.
@@ -65,7 +64,7 @@ impl Corpus {
         Ok(corpus)
     }
 
-    /// Returns the kept scenarios in the order in which they were found.
+    /// The scenarios are in the order in which they were found.
     pub fn kept(&self) -> &[KeptScenario] {
         &self.kept
     }
@@ -106,7 +105,7 @@ impl Corpus {
         }
     }
 
-    /// Writes the scenarios that this campaign has found into `dir`. It returns the number of files.
+    /// Skips the scenarios of earlier campaigns, and returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
         let new: Vec<&KeptScenario> = self.kept.iter().filter(|kept| kept.is_new).collect();
         for kept in &new {

@@ -27,9 +27,9 @@ pub struct Campaign {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FailurePolicy {
-    /// The campaign stops at the first failing seed. All seeds before it are run, so the number of threads does not matter.
+    /// All seeds before the first failing one are run, so the number of threads does not matter.
     Stop,
-    /// The campaign runs all seeds, and keeps the report of each failed run.
+    /// The report of each failed run is kept.
     KeepGoing,
 }
 
@@ -46,7 +46,6 @@ pub struct Shard {
 }
 
 impl Shard {
-    /// The only part of a campaign that is not divided.
     pub const WHOLE: Self = Self { shard: 1, of: 1 };
 
     pub fn seeds(self, all: Range<u64>) -> impl Iterator<Item = u64> + Clone + Send {

@@ -144,7 +144,7 @@ impl Search<'_> {
         self.try_seeds(candidate, 2, is_important.then_some(self.effort))
     }
 
-    /// Tries `candidate` with 16 times as many seeds as the current effort allows.
+    /// Uses 16 times as many seeds as the current effort allows.
     fn try_most_seeds(&mut self, candidate: &Scenario) -> bool {
         self.try_seeds(candidate, 2, Some(self.effort + 2))
     }

@@ -6,7 +6,7 @@ use crate::simulator::streams::Stream;
 /// The schedule of one client's visits.
 #[derive(Clone, Debug)]
 pub enum Arrivals {
-    /// A closed loop: the client pauses after each visit.
+    /// In a closed loop, the client pauses after each visit.
     Closed { think: Latency },
     /// An open loop: visits arrive at random times, even if the client is still busy. The duration of a visit counts
     /// from its arrival, so it includes the time in the queue. The `gap` between two arrivals is exponentially

@@ -29,7 +29,7 @@ pub enum NextStep {
     Ask(OutgoingRequest),
     /// The client begins a visit in this many nanoseconds.
     Think(u64),
-    /// The client stops, because there are no more visits to make.
+    /// The client has no more visits to make.
     Rest,
 }
 

@@ -120,7 +120,6 @@ impl Clients {
         *self.counters.entry(counter).or_default() += 1;
     }
 
-    /// Returns when `client` makes its next visit.
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
         let state = &mut self.clients[client];
         if self.scripted {
@@ -336,7 +335,7 @@ impl Clients {
         self.end_visit(client, now_ns)
     }
 
-    /// Continues a visit after a read: reads the next key, writes, or ends the visit.
+    /// Reads the next key, writes, or ends the visit.
     fn continue_after_read(
         &mut self,
         client: usize,

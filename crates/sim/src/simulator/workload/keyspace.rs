@@ -87,7 +87,7 @@ impl Keyspace {
     }
 }
 
-/// Returns all keys in a random order that depends on the seed, so that neighbours do not have similar ranks.
+/// The order depends on the seed. It keeps neighbouring keys from having similar ranks.
 fn shuffled(count: u32, streams: Streams) -> Vec<u32> {
     let mut order: Vec<u32> = (0..count).collect();
     let mut stream = streams.stream(Component::Keys);

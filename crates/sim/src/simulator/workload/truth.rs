@@ -25,7 +25,6 @@ pub struct Truth {
     changes: Vec<(Change, Key)>,
     /// The number of acknowledged writes of each client to each key.
     acknowledged: BTreeMap<(usize, usize), usize>,
-    /// Requests that their clients have sent more than once.
     repeated: BTreeSet<RequestId>,
 }
 
@@ -108,7 +107,6 @@ impl Truth {
         Self { is_unknown: true, ..Self::default() }
     }
 
-    /// Returns the write whose id `value` contains.
     pub fn of_value(&self, value: &Bytes) -> Option<WriteId> {
         if self.is_unknown { None } else { write_id(value) }
     }
@@ -182,12 +180,11 @@ impl Truth {
         }
     }
 
-    /// Returns the writes that made `siblings`.
     pub fn of_siblings(&self, siblings: &Siblings) -> impl Iterator<Item = WriteId> {
         siblings.versions().iter().filter_map(|version| self.of_version(version))
     }
 
-    /// Returns whether the client of `by` had seen `write`, directly or through other writes.
+    /// Also counts what the client of `by` had seen through other writes.
     pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
         let (Some(by), Some(write)) = (self.get(by), self.get(write)) else { return false };
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)

@@ -36,7 +36,7 @@ pub fn write(
     write_with_head(&title, &PageHead::of(scenario, report, recording), recording, out)
 }
 
-/// `title` is the title of the browser window.
+/// `title` is for the browser window.
 pub fn write_with_head(
     title: &str,
     head: &PageHead,

@@ -14,7 +14,7 @@ pub struct Quantiles {
 }
 
 impl Quantiles {
-    /// Computes the quantiles of a histogram that contains microseconds.
+    /// `histogram` must contain microseconds.
     pub fn of(histogram: &Histogram<u64>) -> Self {
         let at = |quantile| histogram.value_at_quantile(quantile);
         Self {
@@ -60,7 +60,7 @@ impl Failures {
         self.by_reason().into_iter().map(|(_, count)| count).sum()
     }
 
-    /// Returns the number of failed requests for each reason, with the names that reports use.
+    /// The names are those that reports use.
     pub fn by_reason(&self) -> [(&'static str, u64); 8] {
         [
             ("timeout", self.timeout),

@@ -93,7 +93,6 @@ impl Report {
         Ok(())
     }
 
-    /// Returns the verdict in one sentence.
     pub fn summary(&self) -> String {
         let has_merged = self.promises.get(&Promise::Merged).is_some_and(|broken| broken.count == 0);
         let mut parts = vec![if has_merged && self.acked_writes == 0 {
@@ -121,7 +120,6 @@ impl Report {
     }
 }
 
-/// Lists the versions that each replica of a key holds.
 pub fn describe_copies(diverged: &DivergedKey) -> String {
     let copies =
         diverged.copies.iter().map(|copy| format!("{} has [{}]", copy.node, join(&copy.versions, " ")));

@@ -215,7 +215,6 @@ mod tests {
         events.iter().filter(move |event| event["ph"] == phase)
     }
 
-    /// Returns the process, the thread and the time of an event.
     fn position_of(event: &Value) -> (u64, u64, u64) {
         let ns = (event["ts"].as_f64().unwrap() * 1_000.0).round() as u64;
         (event["pid"].as_u64().unwrap(), event["tid"].as_u64().unwrap(), ns)

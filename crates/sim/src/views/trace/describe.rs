@@ -202,7 +202,6 @@ pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
     })
 }
 
-/// Describes a fault: its kind and its settings.
 pub fn fault(fault: &Fault) -> String {
     let Ok(Json::Object(whole)) = serde_json::to_value(fault) else { return debug(fault) };
     let Some((kind, fields)) = whole.iter().next() else { return debug(fault) };
@@ -216,7 +215,7 @@ pub fn fault(fault: &Fault) -> String {
     if settings.is_empty() { kind.clone() } else { format!("{kind}: {}", settings.join(", ")) }
 }
 
-/// Formats a value with its `Debug` implementation, and cuts long texts.
+/// Cuts long texts.
 fn debug<W: std::fmt::Debug>(what: &W) -> String {
     let text = format!("{what:?}");
     match text.char_indices().nth(DEBUG_CHARS_MAX) {

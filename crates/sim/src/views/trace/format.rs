@@ -10,11 +10,11 @@ use super::{Recording, chrome, jsonl, shiviz};
 /// A file format that other tools read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// JSON Lines: one object for each event.
+    /// The file has one object for each event.
     JsonLines,
-    /// The trace event format of Chrome, which Perfetto reads.
+    /// Perfetto reads this format.
     Chrome,
-    /// ShiViz: events with vector clocks.
+    /// The events have vector clocks.
     Shiviz,
 }
 
@@ -42,7 +42,6 @@ impl Format {
 }
 
 impl Recording {
-    /// Exports the events of the run, so that other tools can show them.
     pub fn write(&self, format: Format, out: &mut dyn Write) -> io::Result<()> {
         match format {
             Format::JsonLines => jsonl::write(self, out),
@@ -58,7 +57,6 @@ impl fmt::Display for Format {
     }
 }
 
-/// The error of parsing a text that is not the [name](Format::name) of any format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownFormat;
 

@@ -21,7 +21,6 @@ use super::recording::{
 };
 use crate::simulator::workload::Truth;
 
-/// Selects the part of the run to include in the recording.
 #[derive(Clone, Debug, Default)]
 pub struct TraceFilter {
     pub from_ns: u64,
@@ -64,10 +63,8 @@ pub struct TraceMerger {
     siblings: Vec<(u64, u32)>,
 }
 
-/// The combined recording, and information about its quality.
 #[derive(Debug)]
 pub struct MergedTrace {
-    /// The steps of all nodes, ordered by time.
     pub recording: Recording,
     /// The correction that was added to the times of each node, in nanoseconds.
     pub offsets_ns: Vec<u64>,
@@ -90,7 +87,7 @@ impl TraceMerger {
         }
     }
 
-    /// Adds names of nodes without a recording. Without a name, a node is shown by its id.
+    /// `names` is for nodes without a recording. Without a name, a node is shown by its id.
     pub fn add_names(&mut self, names: &BTreeMap<NodeId, String>) {
         for (node, name) in names {
             self.names.entry(*node).or_insert_with(|| name.clone());
@@ -468,7 +465,6 @@ fn keep_since(recording: &mut Recording, begin_ns: u64) {
     recording.samples.retain(|sample| sample.at_ns >= begin_ns);
 }
 
-/// Replaces the ids of nodes in all texts by their names.
 fn name_nodes(recording: &mut Recording, names: &BTreeMap<NodeId, String>) {
     let names: Vec<(String, &String)> = names.iter().map(|(node, name)| (node.to_string(), name)).collect();
     let named = |text: &mut String| {

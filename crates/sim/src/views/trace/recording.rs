@@ -9,12 +9,12 @@ use strum::{IntoStaticStr, VariantArray};
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]
 pub struct Recording {
-    /// The number of nodes, including spare nodes.
+    /// Spare nodes count too.
     pub(crate) nodes: u32,
     /// If this list is empty, the nodes are called n1, n2 and so on.
     pub(crate) names: Vec<String>,
     pub(crate) clients: u32,
-    /// All steps, ordered by time.
+    /// The steps are ordered by time.
     pub(crate) steps: Vec<Step>,
     pub(crate) messages: Vec<MessageTrace>,
     pub(crate) requests: Vec<RequestTrace>,
@@ -29,7 +29,6 @@ pub struct Recording {
 }
 
 impl Recording {
-    /// Returns the number of steps of all nodes and clients together.
     pub fn steps(&self) -> usize {
         self.steps.len()
     }
@@ -172,7 +171,6 @@ impl MessageTrace {
 pub(crate) enum MessageOutcome {
     /// The message will arrive at this time. `None`: the time is not known yet, for example for a response to a client.
     UnderWay(Option<u64>),
-    /// The message was lost by chance or because of a fault.
     Lost,
     /// The message was received at this time.
     Heard(u64),
@@ -249,7 +247,7 @@ impl RequestTrace {
         self.attempts.last()?.ended_ns
     }
 
-    /// Returns whether the last attempt succeeded. `None`: the result is unknown.
+    /// The last attempt decides. `None`: the result is unknown.
     pub fn has_succeeded(&self) -> Option<bool> {
         self.attempts.last().map(|attempt| attempt.succeeded)
     }

@@ -40,7 +40,7 @@ pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()
     Ok(())
 }
 
-/// Returns the name of a lane as a host. ShiViz allows no spaces in it, and the clock contains it between quotes.
+/// ShiViz allows no spaces in the name, and the clock contains it between quotes.
 fn host(recording: &Recording, lane: Lane) -> String {
     let is_special = |char: char| char.is_whitespace() || char.is_control() || matches!(char, '"' | '\\');
     recording.lane_name(lane).replace(is_special, "-")

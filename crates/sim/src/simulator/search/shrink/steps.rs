@@ -154,7 +154,6 @@ fn remove_visits_by_kind(search: &mut Search<'_>) {
     keep_visits(search, |index, _| index % 2 == 0);
 }
 
-/// Removes all visits of some of the keys.
 fn remove_keys(search: &mut Search<'_>) {
     let mut keys: Vec<u32> = search.best.visit.iter().map(|visit| visit.cart).collect();
     keys.sort_unstable();
@@ -348,7 +347,6 @@ fn reduce_nodes_at_once(search: &mut Search<'_>) {
 /// The treatment of faults whose nodes are removed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SurplusNodes {
-    /// Their faults are removed.
     Dropped,
     /// The remaining nodes take over their faults.
     Merged,
@@ -404,7 +402,7 @@ fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
     Some(ring.preference_list(token, scenario.cluster.n).nodes().iter().map(|node| node.0 as u32).collect())
 }
 
-/// Tries to remove each node, including the spare nodes.
+/// Includes the spare nodes.
 fn remove_nodes(search: &mut Search<'_>) {
     for node in (1..=search.best.cluster.nodes + search.best.cluster.spares).rev() {
         if let Some(candidate) = without_node(&search.best, node) {
@@ -413,7 +411,7 @@ fn remove_nodes(search: &mut Search<'_>) {
     }
 }
 
-/// Removes a node. The nodes after it get lower numbers, and its clients use another node.
+/// The nodes after `removed` get lower numbers, and its clients use another node.
 fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     let mut candidate = scenario.clone();
     let cluster = &mut candidate.cluster;
@@ -465,7 +463,7 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     candidate
 }
 
-/// Removes clients and keys that no visit and no fault uses, and reduces the number of partitions.
+/// Also reduces the number of partitions.
 fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
     let mut named: Vec<u32> = candidate.visit.iter().map(|visit| visit.client).collect();
@@ -590,7 +588,7 @@ fn simplify_faults(search: &mut Search<'_>) {
     }
 }
 
-/// Ends the run soon after the last event, and rounds all times.
+/// Also ends the run soon after the last event.
 fn round_times(search: &mut Search<'_>) {
     let last = event_times(&search.best).max().unwrap_or_default().ns();
     for more_ms in [100, 1_000, 5_000] {
@@ -611,7 +609,7 @@ fn round_times(search: &mut Search<'_>) {
     }
 }
 
-/// Rounds `span` up to a whole number of units.
+/// Rounds up.
 fn rounded(span: Span, unit_ns: u64) -> Span {
     Span::from_ns(span.ns().div_ceil(unit_ns) * unit_ns)
 }

@@ -7,14 +7,12 @@ use crate::views::report::{Report, describe_copies};
 /// The ways in which a run can fail, the most serious one first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Symptom {
-    /// Acknowledged writes were lost (`NoLostAck`).
+    /// Only acknowledged writes count (`NoLostAck`).
     LostWrite,
-    /// An oracle saw that a promise was broken during the run.
     Broken(Promise),
     /// At the end of the run, the replicas of more keys differ than the scenario allows.
     Diverged,
     HintsLeft,
-    /// Work is pending at the end of the run.
     Unfinished,
 }
 
@@ -49,7 +47,7 @@ impl Symptom {
         Self::all().into_iter().find(|symptom| symptom.is_in(report))
     }
 
-    /// Checks `report`. Lost writes and diverged keys count only above the scenario's limits.
+    /// Lost writes and diverged keys count only above the scenario's limits.
     pub fn is_in(self, report: &Report) -> bool {
         match self {
             Self::LostWrite => report.lost_writes > 0 && is_unexpected(report, "acknowledged writes lost"),

@@ -83,7 +83,7 @@ struct Texts {
 }
 
 impl Texts {
-    /// Returns the index of `text` in the table. The function adds the text if it is new.
+    /// Adds the text if it is new.
     fn index_of(&mut self, text: &str) -> u32 {
         if let Some(index) = self.indices.get(text) {
             return *index;
@@ -180,7 +180,6 @@ pub struct PageHead {
     pub title: String,
     /// The paragraph below the title.
     pub about: String,
-    /// A line with facts about the run.
     pub facts: String,
     /// The verdict is either `green` or `red`.
     pub verdict: String,
@@ -189,7 +188,7 @@ pub struct PageHead {
     /// Problems and other findings, grouped under titles.
     pub findings: Vec<(String, Vec<String>)>,
     pub kept: Vec<String>,
-    /// The expectations, and whether they were met.
+    /// The flag is true if the expectation was met.
     pub expectations: Vec<(String, bool)>,
     pub counters: Vec<(String, u64)>,
 }
@@ -216,7 +215,7 @@ impl PageHead {
     }
 }
 
-/// Returns the data as JSON. It is safe to put into an HTML script element.
+/// The result is safe to put into an HTML script element.
 pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String> {
     let mut tables = Tables::new(recording);
     let messages = recording.messages.iter().map(|message| tables.message(message)).collect();

@@ -166,7 +166,7 @@ function nextInRow(fault) {
   return Math.min(view.width, ...later);
 }
 
-// Writes a text, and shortens it to the available width.
+// Shortens the text to the available width.
 function label(pen, text, x, y, colour, room) {
   if (room < 14) return;
   pen.fillStyle = colour;
@@ -195,7 +195,7 @@ function drawLanes(pen, width) {
   }
 }
 
-// Yields the messages that can be visible, in the order in which they were sent.
+// The messages come in the order in which they were sent.
 function* visibleMessages() {
   const first = lowerBound(model.messages, view.from - model.longest, sentTime);
   for (let at = first; at < model.messages.length; at += 1) {
@@ -206,7 +206,7 @@ function* visibleMessages() {
   }
 }
 
-// Returns the two ends of a message's line. The line of a message that never arrived is short.
+// The line of a message that never arrived is short.
 function ends(message) {
   const x0 = xOf(message[MESSAGE.sent]), y0 = laneY[message[MESSAGE.from]], y1 = laneY[message[MESSAGE.to]];
   if (message[MESSAGE.heard] >= 0) return [x0, y0, xOf(message[MESSAGE.heard]), y1];

@@ -38,7 +38,7 @@ function stepIsShown(step) {
   return ["fault", "peace", "up", "down"].includes(data.whats[step[STEP.what]]);
 }
 
-// Selects the rows to show. Both lists remain sorted by time.
+// Both lists of rows remain sorted by time.
 function choose(key) {
   model.key = key;
   const indexes = (rows, isShown) => rows.reduce((shown, row, index) => (isShown(row) && shown.push(index), shown), []);
@@ -48,7 +48,7 @@ function choose(key) {
   model.longest = model.messages.reduce((most, index) => Math.max(most, arrival(data.messages[index]) - data.messages[index][MESSAGE.sent]), 0);
 }
 
-// Returns the time at which a message was received. If it was not, returns the time at which it was sent.
+// Returns the time of sending if the message was not received.
 function arrival(message) {
   const heard = message[MESSAGE.heard];
   return heard < 0 ? message[MESSAGE.sent] : heard;
