@@ -12,7 +12,6 @@ use crate::config::Settings;
 pub enum RestoreTarget<'a> {
     /// The cluster from which the backup was taken.
     Itself,
-    /// A new cluster with this name.
     Another(&'a str),
 }
 

@@ -353,7 +353,6 @@ impl Server {
         }
     }
 
-    /// Says for which peers a starting node waits.
     fn awaited_peers(&self) -> String {
         let members = &self.node.status().cluster().members;
         let silent =

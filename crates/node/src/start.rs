@@ -45,14 +45,14 @@ const NODE_REQUESTS_MAX: usize = 16;
 /// close.
 const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// The reason why a node did not start. Its data was not changed, unless the error of the store says otherwise.
+/// The node's data was not changed, unless the error of the store says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error("{key} = \"{address}\": cannot listen: {source}")]
     Listen { key: &'static str, address: SocketAddr, source: io::Error },
     #[error("data: {0}")]
     Store(OpenError),
-    /// Parts of the data are damaged. [`salvage`] recovers what can be read.
+    /// [`salvage`] recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
     #[error("{key} = {asked}: this node's cluster was founded with {key} = {kept}, for ever")]
@@ -68,7 +68,7 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Returns true if the disk is full or fails. The node can start as soon as it works.
+    /// If the disk is full or fails, the node can start as soon as the disk works again.
     pub fn is_disk_problem(&self) -> bool {
         matches!(self, Self::Store(error) if error.is_disk_problem())
     }
@@ -77,7 +77,7 @@ impl StartError {
 /// The reason why a running node stopped without a request to stop.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// The store failed. Everything that was acknowledged is durable. The store refuses every operation until a restart
+    /// Everything that was acknowledged is durable. The store refuses every operation until a restart
     /// opens it again, so a node that went on would answer every request at once with an error.
     #[error("the store failed")]
     StoreFailed,
@@ -91,7 +91,7 @@ pub enum RunError {
     /// are not durable.
     #[error("the node broke down: {0}")]
     Broken(String),
-    /// The store could not be closed cleanly. No acknowledged write is lost.
+    /// No acknowledged write is lost.
     #[error("the store was not closed cleanly: {0}")]
     Close(String),
 }
@@ -111,8 +111,8 @@ pub struct RunningNode {
     _watchers: JoinSet<()>,
 }
 
-/// Starts a node. It first binds all addresses, and only then opens the store. If the same node is started twice, the
-/// second start therefore fails before it touches any data.
+/// Binds all addresses first, and only then opens the store. If the same node is started twice, the second start
+/// therefore fails before it touches any data.
 ///
 /// The future is boxed, so that the whole node is compiled with this crate. The caller's crate would otherwise compile
 /// its code again, and run it with the caller's optimization.

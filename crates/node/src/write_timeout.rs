@@ -19,7 +19,6 @@ use crate::tls::Stream;
 pub(crate) struct WriteTimeout(pub Duration);
 
 impl WriteTimeout {
-    /// Returns the timeout if it was the reason why a connection broke.
     pub fn of(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().copied()
     }

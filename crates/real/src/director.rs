@@ -299,7 +299,6 @@ impl<'a> Director<'a> {
         InjectionResult::Injected
     }
 
-    /// Makes all links lose packets during the whole run, if the scenario says so.
     fn apply_packet_loss(&mut self) -> Result<(), PlayError> {
         let per_million = (self.scenario.network.loss.value() * 1e6) as u32;
         if per_million == 0 {

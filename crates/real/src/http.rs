@@ -27,7 +27,7 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
 pub struct Outcome {
-    /// The response of the node, or `None` if the connection broke before it.
+    /// `None`: the connection broke before the response.
     pub result: Option<Result<Answer, ClientError>>,
     pub may_have_arrived: bool,
     /// The versions that a get returned, each with its tag, which identifies its dot.

@@ -49,7 +49,7 @@ pub struct Options {
     pub network: NetworkKind,
 }
 
-/// The reason why a scenario could not be played. No process is left running.
+/// After this error, no process is left running.
 #[derive(Debug, thiserror::Error)]
 pub enum PlayError {
     #[error("{key}: {what}")]
@@ -69,7 +69,7 @@ impl PlayError {
     }
 }
 
-/// Plays `scenario`. This blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
+/// Blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
 /// called with a line of text for each event. Mistakes of the nodes appear in the report, and do not cause an error.
 pub fn play(
     scenario: &Scenario,

@@ -1,18 +1,13 @@
-//! Tracks the faults of links between nodes that have their own network namespace.
-
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+/// `Slow` keeps the order of packets. `Late` delays some packets by `by` on average, and others can overtake them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LinkFault {
-    /// No packet arrives.
     Cut,
-    /// Every packet is delayed by this time. The order does not change.
     Slow(Duration),
-    /// `percent` of all packets are delayed, by `by` on average. Other packets can overtake them.
     Late { percent: u32, by: Duration },
-    /// Each packet is lost with a probability of `per_million` in a million.
     Lossy { per_million: u32 },
 }
 

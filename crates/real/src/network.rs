@@ -255,7 +255,6 @@ fn neighbour(node: u32, hardware: [u8; 6]) -> String {
     format!("neigh replace {} lladdr {} dev eth0 nud permanent\n", address(node), format_hardware(hardware))
 }
 
-/// Sets the hardware addresses of the receivers of `links` at their senders.
 fn set_neighbours(links: &[Link], hardware: impl Fn(Link) -> [u8; 6]) -> io::Result<()> {
     let mut by_sender: BTreeMap<u32, String> = BTreeMap::new();
     for link @ (from, to) in links {

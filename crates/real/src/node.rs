@@ -15,7 +15,6 @@ use tokio::time::timeout;
 use crate::PlayError;
 
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// The size of a disk that a fault can fill.
 const DISK_BYTES: u64 = 256 << 20;
 /// The path of libfaketime in Debian's package.
 const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";

@@ -1,5 +1,3 @@
-//! Creates and prints the report of a run on real nodes.
-
 use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;

@@ -1,5 +1,3 @@
-//! Manages the nodes of a run, and the network between them.
-
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -101,7 +99,7 @@ impl TestCluster {
         if node.is_running() { Ok(()) } else { node.start(&self.binary) }
     }
 
-    /// Returns the numbers of the nodes that run and are not paused. The numbers start at 1.
+    /// Paused nodes do not count. The numbers start at 1.
     pub fn active_nodes(&self) -> Vec<u32> {
         let numbered = self.nodes.iter().zip(1..);
         numbered.filter(|(node, _)| node.is_running() && !node.is_paused).map(|(_, number)| number).collect()

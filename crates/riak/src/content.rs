@@ -35,7 +35,6 @@ pub struct Content {
     /// The name of each index ends in `_bin` or `_int`.
     #[prost(message, repeated, tag = "10")]
     pub indexes: Vec<Pair>,
-    /// This is true if the version is a tombstone.
     #[prost(bool, optional, tag = "11")]
     pub deleted: Option<bool>,
 }
@@ -72,7 +71,6 @@ impl Content {
         Value::Data(self.encode_to_vec().into())
     }
 
-    /// Decodes the result of [`to_value`](Self::to_value). The fields share the memory of `data`.
     pub fn from_data(data: &Bytes) -> Result<Self, ContentError> {
         Self::decode(data.clone()).map_err(|source| ContentError { size: data.len(), source })
     }

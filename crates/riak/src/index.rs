@@ -123,7 +123,6 @@ fn normalize_name(field: &[u8]) -> Bytes {
     field.to_ascii_lowercase().into()
 }
 
-/// Returns the first index entry of `content` that is too long for the store, if its key is `key`.
 pub fn find_too_long<'a>(content: &'a Content, key: &Key) -> Option<&'a Pair> {
     let fits =
         |pair: &&Pair| encode_entry(pair).is_none_or(|(field, term)| index_key_fits(key, &field, &term));
@@ -146,7 +145,7 @@ pub struct IndexRequest {
     pub has_terms: bool,
 }
 
-/// The reason why a query is invalid. The texts are Riak's.
+/// The texts are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
     #[error("{{unknown_field_type,<<\"{0}\">>}}")]

@@ -1,5 +1,3 @@
-//! Validates and normalizes the secondary index entries that clients write.
-
 use bytes::Bytes;
 
 use crate::content::Pair;

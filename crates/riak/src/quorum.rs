@@ -1,5 +1,3 @@
-//! Defines quorums by Riak's names.
-
 use cartwheel_core::Quorum;
 use serde_json::Value;
 

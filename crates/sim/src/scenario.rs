@@ -53,10 +53,10 @@ pub struct Scenario {
     /// By default, links have a median latency of 0.5 ms, and lose no messages.
     #[serde(default)]
     pub network: NetworkSpec,
-    /// The durations of reads, writes and syncs. The same settings apply to all nodes.
+    /// The same settings apply to all nodes.
     #[serde(default)]
     pub disk: DiskSpec,
-    /// The offsets and drifts of the nodes' clocks. By default, all clocks are exact.
+    /// By default, all clocks are exact.
     #[serde(default)]
     pub clock: ClockSpec,
     /// The name of this section includes the kind of the workload, such as `[workload.cart]`.
@@ -262,13 +262,13 @@ pub struct ListingSpec {
 pub struct NetworkSpec {
     /// The latency of one message in one direction.
     pub latency: Latency,
-    /// The probability that a message between nodes is lost.
+    /// Only messages between nodes are lost. The default is 0.
     pub loss: Probability,
     /// The probability that a message between nodes arrives twice.
     pub duplication: Probability,
     /// The probability that a message between nodes is delayed, so that later messages overtake it.
     pub reordering: Probability,
-    /// The additional latency of a delayed message.
+    /// This time is added to `latency`. The default is 20 ms on average.
     pub reordering_delay: Latency,
     /// The capacity of a link in one direction, in KiB per second. Messages queue for it. With 0 there is no limit.
     pub bandwidth_kib: u64,
@@ -287,11 +287,11 @@ impl Default for NetworkSpec {
     }
 }
 
-/// The time that disk operations take.
+/// The section `[disk]`, which sets how long operations take.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DiskSpec {
-    /// The time to read one record.
+    /// Each record takes this long. The default is 100 microseconds on average.
     pub read: Latency,
     /// The time to apply one update. Updates queue.
     pub write: Latency,
@@ -353,7 +353,7 @@ pub struct ExpectSpec {
     pub lost_writes_min: u64,
     /// Only acknowledged writes count. The default is 0, or unlimited if `lost_writes_min` is set.
     pub lost_writes_max: Option<u64>,
-    /// The maximum number of keys whose replicas differ at the end.
+    /// A key counts if its replicas differ at the end of the run.
     pub diverged_keys_max: u64,
     /// The minimum share of successful requests.
     pub availability_min: Probability,

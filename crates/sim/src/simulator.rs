@@ -62,7 +62,7 @@ use crate::views::report::Report;
 use crate::views::timeline::Timeline;
 use crate::views::trace::TraceDigest;
 
-/// Runs `scenario` with `seed`. The same scenario and seed give the same report on every machine.
+/// Simulates the whole run. The same scenario and seed give the same report on every machine.
 pub fn run(scenario: &Scenario, seed: u64) -> Report {
     Simulator::new(scenario, seed).run().report()
 }
@@ -85,53 +85,43 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
 }
 
 /// Nodes are counted from 0. Events with a `start` are void after the node's next start.
+///
+/// - `Deliver` loses the message if its receiver is down.
+/// - `Synced` makes the updates durable that were applied before the sync began, unless the sync fails.
+/// - `Timer` means only that a timeout may be due.
+/// - A `Response` without a result means that the connection broke.
+/// - `Visit` begins nothing after the first phase. `BeginListing` recurs until then, each time on the next node.
+/// - `ClientCrash` has no effect after the response. On `ClientRestart`, the client repeats its request.
+/// - `Fault` has an index into the scenario's list. `NemesisFault` draws a fault, and the time of the next one.
+/// - No fault begins after `AllFaultsEnd`.
+/// - `CopyDisks` serves the faults that restore an old copy later.
+/// - On `StartOver`, a node that has found its disk to be an old copy starts again on an empty disk.
+/// - `Copy` belongs to a second process, which runs on a copy of the disk of the node `of`.
+/// - `MembershipTask` and `SettingTask` are an operator's next attempt to change members or properties.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// The message is lost if its receiver is down.
     Deliver { from: u32, to: u32, message: Message },
-    /// The disk executes a storage request.
     Storage { node: u32, start: u32, request: StorageRequest },
-    /// Unless the sync fails, the updates that were applied before it began are now durable.
     Synced { node: u32, start: u32 },
-    /// A timeout of the node may be due.
     Timer { node: u32, start: u32 },
-    /// A client's request reaches a node.
     Request { node: u32, request: Box<ClientRequest> },
-    /// A response reaches its client. `None`: the connection broke.
     Response { call: CallId, result: Option<Result<Answer, ClientError>> },
-    /// A client begins a visit, unless the first phase has ended.
     Visit { client: usize },
-    /// A client crashes, unless it has received the response to this call.
     ClientCrash { call: CallId },
-    /// A client gives up waiting for the response to this call.
     ClientTimeout { call: CallId },
-    /// A crashed client starts again, and repeats its request.
     ClientRestart { client: usize },
-    /// A fault from the scenario's list begins.
     Fault { index: usize },
-    /// One repetition of a repeated fault begins.
     RepeatedFault(Box<Fault>),
-    /// The nemesis draws a fault, and the time of its next one.
     NemesisFault,
-    /// A single fault ends, while the others go on.
     FaultEnd(FaultEnd),
-    /// All faults end, and no new ones begin.
     AllFaultsEnd,
-    /// The simulator checks whether the cluster has converged.
     CheckConvergence,
-    /// The simulator copies all disks, for faults that restore an old copy later.
     CopyDisks,
-    /// A node that has found its disk to be an old copy starts again on an empty disk.
     StartOver { node: u32, start: u32 },
-    /// An event of a second process, which runs on a copy of the disk of the node `of`.
     Copy { of: u32, start: u32, event: CopyEvent },
-    /// An operator makes the next attempt at a membership change.
     MembershipTask { task: usize, attempt: u32 },
-    /// An operator makes the next attempt at changing properties.
     SettingTask { task: usize },
-    /// This recurs until the first phase ends, each time on the next node.
     BeginListing,
-    /// A client has processed a part of a listing, and requests the next one.
     ContinueListing { node: u32, start: u32, call: CallId },
 }
 
@@ -338,7 +328,6 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Returns the oracle, the recorder if the run is recorded, and the state of the simulation that both may read.
     fn observers(&mut self) -> (&mut Oracle, Option<&mut Recorder>, ClusterSnapshot<'_>) {
         let snapshot = ClusterSnapshot {
             at_ns: self.now,
@@ -356,7 +345,6 @@ impl<'a> Simulator<'a> {
         event(oracle, &snapshot)
     }
 
-    /// Adds an event to the recording, if the run is recorded.
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
         if let (_, Some(recorder), snapshot) = self.observers() {
             event(recorder, &snapshot);
@@ -509,7 +497,7 @@ impl<'a> Simulator<'a> {
         self.count(counter);
     }
 
-    /// Sends the response of `call` to its client. `None`: the connection breaks, which also takes a while to notice.
+    /// `None`: the connection breaks, which also takes a while to notice.
     fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         let Some(Call { seed, .. }) = self.calls.get(&call).copied() else { return };
         let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
@@ -535,7 +523,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Crashes the client that waits for `call`. After its restart, it repeats the request.
+    /// After its restart, the client repeats the request.
     fn crash_client(&mut self, call: CallId) {
         let Some(Call { client, .. }) = self.calls.remove(&call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
@@ -594,7 +582,6 @@ impl<'a> Simulator<'a> {
         self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
     }
 
-    /// Returns the homes of `key` in `ring`, each with its state of the key.
     fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
         let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
         homes.iter().map(move |home| (*home, self.processes[home.0 as usize - 1].disk.read(key)))
@@ -625,7 +612,6 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// Returns the nodes that accept client requests.
     fn serving_nodes(&self) -> Vec<u32> {
         let serves =
             |node: &u32| self.processes[*node as usize].status().is_some_and(|status| status.serves());

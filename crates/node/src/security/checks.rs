@@ -66,7 +66,6 @@ impl PasswordChecks {
 }
 
 impl QueuePlace {
-    /// Tells the result to all requests that share this check.
     pub fn finish(&self, is_correct: bool) {
         self.result.send_replace(Some(is_correct));
     }

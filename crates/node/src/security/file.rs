@@ -132,7 +132,6 @@ impl GrantEntry {
     }
 }
 
-/// Checks the name of a new user or group. It must not be in use, and must not be a reserved word.
 pub(super) fn check_new_name(what: &str, name: &str, policy: &Policy) -> Result<(), String> {
     match name {
         "" | ALL | "any" => Err(format!("{what}: {name:?} is no name that a user or a group may have")),

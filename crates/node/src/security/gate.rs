@@ -61,7 +61,7 @@ pub(crate) enum LoginError {
 pub(crate) enum Principal {
     /// Security is off, so the client may do everything.
     Anybody,
-    /// The policy defines what the user may do.
+    /// `policy` is the one that applied when the login was last checked.
     User { name: String, policy: Arc<Policy> },
 }
 
@@ -148,7 +148,7 @@ impl Gate {
         Some(self.policy()).filter(|policy| policy.enabled == Some(true))
     }
 
-    /// Logs in `name` with `password`, or with the certificate of the connection.
+    /// The certificate of the connection can take the place of `password`.
     pub async fn log_in(&self, origin: &Origin, name: &str, password: &str) -> Result<Login, LoginError> {
         // Security is off, so the client has proven nothing. If security is turned on later, it has to log in again.
         let Some(policy) = self.active_policy() else {
@@ -179,7 +179,6 @@ impl Gate {
     ) -> Result<String, LoginError> {
         let (name, password) = match headers.get(AUTHORIZATION) {
             Some(header) => parse_basic(header.as_bytes()).ok_or("credentials that are not HTTP Basic")?,
-            // The certificate contains the name of its user.
             None => (origin.proof.common_name().ok_or("no credentials")?.to_owned(), String::new()),
         };
         self.authenticate(policy, origin, name, password).await
@@ -330,7 +329,7 @@ impl Login {
 }
 
 impl Principal {
-    /// Checks that the client has all permissions for the action. An error names the first missing one.
+    /// An error names the first missing permission.
     pub fn authorize(&self, Access { action, scope }: &Access) -> Result<(), Denial> {
         match action.requirement() {
             Requirement::Everybody | Requirement::Users => Ok(()),

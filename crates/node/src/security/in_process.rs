@@ -49,7 +49,6 @@ pub(super) enum Outcome {
     Served,
     /// The client has to prove its identity first.
     Unauthenticated,
-    /// The client lacks a permission.
     Denied,
 }
 
@@ -91,7 +90,6 @@ impl Node {
         self.api.gate.shared.replace(policy.clone());
     }
 
-    /// Sends a request with these lines as its head, and returns the whole response.
     pub async fn http(&self, head: &str, user: Option<&str>) -> String {
         http(&self.api, head, user).await
     }
@@ -100,7 +98,6 @@ impl Node {
         exchange(&self.api, head, None, body).await
     }
 
-    /// Opens a connection to the protocol buffers port, and logs in as `user` if it is given.
     pub async fn pb(&self, user: Option<&str>) -> PbClient {
         let (client, node) = tokio::io::duplex(PIPE_BYTES);
         let api = Arc::clone(&self.api);
@@ -118,7 +115,6 @@ impl Node {
     }
 }
 
-/// Sends a request with these lines as its head, and returns the whole response.
 pub(super) async fn http(api: &Arc<ClientApi>, head: &str, user: Option<&str>) -> String {
     exchange(api, head, user, "{}").await
 }
@@ -183,7 +179,6 @@ impl PbClient {
         self.next().await.expect("an answer")
     }
 
-    /// Returns the next message, or `None` if the connection has ended.
     pub async fn next(&mut self) -> Option<Frame> {
         loop {
             if let Some(frame) = frame::take(&mut self.read, PIPE_BYTES).expect("a frame") {

@@ -74,7 +74,6 @@ fn address(g: &mut Gen) -> Ipv4Addr {
     Ipv4Addr::new(10, 0, u8::arbitrary(g) % 2, u8::arbitrary(g) % 4)
 }
 
-/// Checks each permission of each user in each relevant scope.
 fn permissions_of(policy: &Policy) -> Vec<bool> {
     let mut scopes = vec![Scope::Any];
     for bucket_type in NAMES {

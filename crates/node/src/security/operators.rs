@@ -25,7 +25,6 @@ pub enum SecurityRequest {
     AlterGroup(Role),
     /// The group's grants are deleted too, and its members are removed from it.
     DelGroup(Role),
-    /// A request to allow users to connect from a network, and set how they have to prove their identity.
     AddSource {
         /// Users, or `all`.
         users: Vec<String>,
@@ -325,7 +324,6 @@ impl Grant {
     }
 }
 
-/// An error lists the unknown names.
 fn check_known<'a>(
     what: &str,
     names: impl IntoIterator<Item = &'a String>,

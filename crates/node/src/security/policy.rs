@@ -209,13 +209,12 @@ pub(crate) struct User {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Policy {
-    /// This is true if security is on. `None`: this policy does not decide it.
+    /// `None`: this policy does not decide whether security is on.
     pub enabled: Option<bool>,
     pub users: BTreeMap<String, User>,
     /// The groups, and for each the groups that it is a member of.
     pub groups: BTreeMap<String, BTreeSet<String>>,
     pub sources: Vec<Source>,
-    /// The permissions of each grantee in each scope. [`grant`](Self::grant) adds to them.
     pub grants: BTreeMap<(Grantee, Scope), BTreeSet<Permission>>,
 }
 
@@ -262,8 +261,7 @@ impl Policy {
         })
     }
 
-    /// Checks whether `user` has the permission in `scope`. It can be granted to the user itself, to a group that the
-    /// user belongs to directly or indirectly, or to all users.
+    /// A grant can name the user itself, a group that the user belongs to directly or indirectly, or all users.
     pub fn allows(&self, user: &str, permission: Permission, scope: &Scope) -> bool {
         if !self.users.contains_key(user) {
             return false;

@@ -44,7 +44,6 @@ macro_rules! table {
 table! {
     /// A request to check whether the process runs and accepts requests: `/health`, `/ready`.
     Probe: Everybody,
-    /// A request to start TLS and log in on the protocol buffers port.
     LogIn: Everybody,
     /// A request to read information that reveals no data: `/ping`, `/`, `/stats`, the node's name and version, and the
     /// client's own id.

@@ -1,5 +1,3 @@
-//! Runs the requests of operators.
-
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 use tokio::sync::oneshot;

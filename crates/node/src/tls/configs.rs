@@ -1,5 +1,3 @@
-//! Creates the TLS configurations of a node from its certificates.
-
 use std::sync::Arc;
 
 use rustls::client::{Resumption, WebPkiServerVerifier};

@@ -44,7 +44,6 @@ impl Expiry {
         Ok(Self { file: file.path.display().to_string(), shown_to, at })
     }
 
-    /// Returns an error line if the certificate has expired.
     pub fn problem(&self) -> Option<String> {
         (self.at < unix_seconds()).then(|| format!("{}: it has expired", self.file))
     }

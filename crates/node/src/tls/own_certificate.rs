@@ -24,7 +24,6 @@ pub(super) struct OwnCertificate {
 }
 
 impl OwnCertificate {
-    /// Returns the reason why peers would refuse the certificate at present, if there is one.
     pub fn problem(&self) -> Option<String> {
         let why = describe_refusal(&self.verify().err()?, &self.node);
         Some(format!("{}: peers will not accept it: {why}", self.path.display()))

@@ -1,5 +1,3 @@
-//! Defines the identity that the other side of a connection has proven.
-
 use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -21,7 +19,7 @@ pub(crate) enum Proof {
 }
 
 impl Proof {
-    /// Returns the identity that a chain of certificates proves. The first certificate is the other side's own.
+    /// The first certificate of the chain is the other side's own.
     pub fn of(chain: Option<&[CertificateDer<'_>]>) -> Self {
         let Some(first) = chain.and_then(|chain| chain.first()) else { return Self::NoCertificate };
         let Ok((_, certificate)) = X509Certificate::from_der(first) else { return Self::NoCertificate };

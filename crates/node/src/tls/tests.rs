@@ -32,7 +32,6 @@ impl Authority {
         self.dir.path().join(file)
     }
 
-    /// Creates a certificate for `name` that expires in `days` days.
     fn certify(&self, name: &str, days: i64) {
         let mut params = CertificateParams::new([name.to_owned()]).expect("a name");
         params.distinguished_name.push(DnType::CommonName, name);

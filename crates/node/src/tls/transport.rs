@@ -33,7 +33,6 @@ impl Transport {
         Self::open("certificates for peers", paths, move |files| Configs::for_peers(files, &node))
     }
 
-    /// Reads the files for clients in the same way as [`for_peers`](Self::for_peers).
     pub fn for_clients(settings: Option<&ClientTls>) -> Result<Self, String> {
         let Some(ClientTls { certificate, key, client_ca }) = settings else { return Ok(Self(None)) };
         let paths = [certificate, key].into_iter().chain(client_ca).cloned().collect();

@@ -13,7 +13,7 @@ use super::operation_json::OperationJson;
 use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
 
-/// The reason why an operation is invalid. The texts are Riak's.
+/// The texts are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
     #[error("Couldn't decode JSON: {{case_clause,{}}}\n", binary(.0))]

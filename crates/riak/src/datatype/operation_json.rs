@@ -16,7 +16,6 @@ impl OperationJson {
         if let Self::Object(fields) = self { Some(fields) } else { None }
     }
 
-    /// Returns the value, unless it is an object.
     pub fn plain(&self) -> Option<&Value> {
         if let Self::Other(value) = self { Some(value) } else { None }
     }

@@ -1,5 +1,3 @@
-//! Parses HTTP requests.
-
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::Bucket;
 use http::request::Parts;
@@ -18,7 +16,6 @@ use super::resources::Resources;
 use super::route::Route;
 use crate::props::Owner;
 
-/// The settings of the node that the parser needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     pub n: u8,

@@ -28,7 +28,7 @@ impl CachedCopy {
         Self { etags: etags(headers, &IF_NONE_MATCH), since: date(headers, &IF_MODIFIED_SINCE) }
     }
 
-    /// Checks whether the reader's copy is up to date. Entity tags take precedence over the date.
+    /// Entity tags take precedence over the date.
     pub fn is_current(&self, etag: &str, modified: SystemTime) -> bool {
         match &self.etags {
             Some(tags) => contains_etag(tags, etag),
@@ -64,15 +64,13 @@ pub(super) struct Preconditions {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum FailedPrecondition {
-    /// The response has the status 412 (Precondition Failed).
     Failed,
-    /// The response has the status 304 (Not Modified): the client has the current object.
+    /// The client has the current object.
     NotModified,
 }
 
 impl Preconditions {
-    /// Parses the preconditions of a read. `If-None-Match` and `If-Modified-Since` are not among them; [`CachedCopy`] handles
-    /// them.
+    /// Leaves `If-None-Match` and `If-Modified-Since` to [`CachedCopy`].
     pub fn for_read(headers: &HeaderMap) -> Self {
         Self { cached_copy: CachedCopy::default(), ..Self::for_write(headers) }
     }
@@ -89,7 +87,7 @@ impl Preconditions {
         }
     }
 
-    /// Parses the preconditions of a delete. Unlike for writes, they include `If-None-Match: *`.
+    /// Unlike those of a write, these preconditions include `If-None-Match: *`.
     pub fn for_delete(headers: &HeaderMap) -> Self {
         Self { cached_copy: CachedCopy::parse(headers), ..Self::for_write(headers) }
     }
@@ -116,7 +114,6 @@ impl Preconditions {
         }
     }
 
-    /// Returns the response if the result of a read does not meet the preconditions.
     pub fn refusal(&self, found: &Answer) -> Option<Response> {
         let object_tag = etag_of(&found.siblings);
         let object_tag = object_tag.as_ref().map(|(etag, modified)| (etag.as_str(), *modified));

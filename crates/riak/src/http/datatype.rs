@@ -163,7 +163,6 @@ impl DataType {
         }
     }
 
-    /// Returns the response if the node could not look up the properties of the bucket.
     pub fn failed(status: StatusCode, why: &str) -> Response {
         response::text(status, format!("{why}\n"))
     }

@@ -1,5 +1,3 @@
-//! Handles GET and HEAD of a key.
-
 use std::time::{Duration, SystemTime};
 
 use cartwheel_core::version::Version;

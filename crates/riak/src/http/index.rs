@@ -104,7 +104,6 @@ impl Index {
         with(response, response::ERROR, error.to_string().as_bytes())
     }
 
-    /// Creates the head of a streamed response.
     pub fn head(&self, boundary: &str) -> http::Response<()> {
         let content_type = format!("multipart/mixed;boundary={boundary}");
         let response = with(response::empty(StatusCode::OK), CONTENT_TYPE, content_type.as_bytes());

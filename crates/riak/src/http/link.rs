@@ -1,5 +1,3 @@
-//! Handles the `Link` header, which contains links to other keys.
-
 use std::fmt;
 
 use crate::content::Link;
@@ -25,7 +23,7 @@ impl PathForm {
         }
     }
 
-    /// Returns the path of a key. The names must be percent-encoded already.
+    /// The names must be percent-encoded already.
     pub fn key(self, bucket: &str, key: &str) -> String {
         match self {
             Self::Buckets => format!("/buckets/{bucket}/keys/{key}"),

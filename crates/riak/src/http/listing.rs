@@ -32,7 +32,6 @@ pub enum ListTarget {
 pub enum ResponseForm {
     /// An empty object, because the client did not ask for the items.
     Nothing,
-    /// One object with all items.
     Whole,
     /// A sequence of objects, sent while the nodes still find items.
     Stream,
@@ -82,7 +81,6 @@ impl ListRequest {
         self.whole("{}".into())
     }
 
-    /// Encodes some names as a part of the body.
     pub fn names<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
         self.all(None, entries)
     }
@@ -96,7 +94,6 @@ impl ListRequest {
         body.to_string().into()
     }
 
-    /// Encodes the first part of a streamed body.
     pub fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {
         self.props_object(props).map(|object| object.to_string().into())
     }

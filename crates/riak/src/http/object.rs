@@ -1,5 +1,3 @@
-//! Renders a single version of a key.
-
 use std::borrow::Cow;
 use std::time::{Duration, SystemTime};
 

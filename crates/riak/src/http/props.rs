@@ -39,14 +39,13 @@ impl BucketProps {
         Ok(Self { owner, verb, defaults: *head.query.defaults })
     }
 
-    /// Parses the body, a JSON object with `props`.
     pub fn props(&self, body: &[u8]) -> Result<Props, Refusal> {
         let body: Value = serde_json::from_slice(body).map_err(|_| Refusal::PropsForm)?;
         let Some(Value::Object(values)) = body.get("props") else { return Err(Refusal::PropsForm) };
         props::read(values, self.defaults.n).map_err(Refusal::Property)
     }
 
-    /// Creates the response with the effective properties. `None`: the bucket type does not exist.
+    /// `None`: the bucket type does not exist.
     pub fn render(&self, effective: Option<&OwnerProps>) -> Response {
         match effective {
             Some(effective) => response::json(StatusCode::OK, self.json(effective).to_string()),

@@ -88,7 +88,7 @@ impl<'a> Query<'a> {
         }
     }
 
-    /// Parses the timeout for APIs where zero means the default timeout.
+    /// Zero means the default timeout.
     pub fn timeout_unless_zero(&self) -> Result<Option<Duration>, Refusal> {
         if self.text("timeout") == Some("0") { Ok(None) } else { self.timeout() }
     }

@@ -35,7 +35,7 @@ pub(super) fn with_body(status: StatusCode, content_type: &[u8], body: Bytes) ->
     response
 }
 
-/// Creates a response without a body, and therefore without a content length.
+/// The response has no content length.
 pub(super) fn empty(status: StatusCode) -> Response {
     let mut response = Response::new(Bytes::new());
     *response.status_mut() = status;

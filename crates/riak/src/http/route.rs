@@ -1,5 +1,3 @@
-//! Parses the paths of requests.
-
 use cartwheel_core::Key;
 use cartwheel_core::membership::Bucket;
 use http::Method;
@@ -32,7 +30,6 @@ pub(super) enum Route {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct BucketPath {
     pub bucket: Bucket,
-    /// This is true if the path contains the bucket type.
     pub is_typed: bool,
     pub form: PathForm,
 }

@@ -17,13 +17,12 @@ use crate::vtag;
 const TAG_LIST: &str = "text/plain";
 const MULTIPART: &str = "multipart/mixed";
 
-/// Selects the format of the response to a read. It returns `None` if the client accepts neither format.
+/// Returns `None` if the client accepts neither format.
 pub(super) fn form_of_read(accept: &AcceptHeader) -> Option<&'static str> {
     accept.choose(&[TAG_LIST, MULTIPART])
 }
 
-/// Selects the format of the response to a write. The write has been done, so there must be a response in any case: after an
-/// error, the client would write again.
+/// The write has been done, so there must be a response in any case: after an error, the client would write again.
 pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
     accept.choose(&[MULTIPART, TAG_LIST]).unwrap_or(TAG_LIST)
 }

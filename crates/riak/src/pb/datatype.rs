@@ -143,8 +143,7 @@ impl DtUpdate {
         }
     }
 
-    /// Returns the operation for the core. `kind` is the kind of the values in the bucket, and `props` are its
-    /// effective properties.
+    /// `kind` and `props` are those of the bucket.
     pub fn op(&self, kind: Kind, props: &EffectiveProps) -> Result<ClientOp, Refusal> {
         let op_kind = self.op.kind();
         if op_kind != kind {

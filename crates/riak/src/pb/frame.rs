@@ -53,7 +53,7 @@ pub fn announced(buffer: &[u8], max: usize) -> Result<Option<usize>, FrameError>
     }
 }
 
-/// Removes the first frame from `buffer`. It returns `None` if the frame is still incomplete.
+/// Returns `None` if the first frame in `buffer` is still incomplete.
 pub fn take(buffer: &mut BytesMut, max: usize) -> Result<Option<Frame>, FrameError> {
     let Some(size) = announced(buffer, max)? else { return Ok(None) };
     if buffer.len() < LENGTH_BYTES + size {

@@ -1,5 +1,3 @@
-//! Handles queries of secondary indexes.
-
 use bytes::Bytes;
 use cartwheel_core::coverage::{Entry, Listing};
 use cartwheel_core::membership::Bucket;

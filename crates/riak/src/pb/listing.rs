@@ -1,5 +1,3 @@
-//! Lists keys and buckets.
-
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::coverage::{CoverageError, Listing, Query, Span};

@@ -7,12 +7,12 @@ use super::message::{RpbBucketProps, RpbGetBucketResp};
 use super::refusal::Refusal;
 use crate::props::{self, Owner, OwnerProps, PropertyError};
 
-/// Parses and checks the properties in a message. `n` is the N of the cluster.
+/// `n` is the N of the cluster.
 pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
     props::read(&props::from_message(message), n).map_err(|trouble| invalid(&trouble))
 }
 
-/// Creates the response with the properties of `owner`. `effective` is `None` if the bucket type does not exist.
+/// `effective` is `None` if the bucket type does not exist.
 pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBucketResp, Refusal> {
     let effective = effective.ok_or_else(|| no_type(owner))?;
     Ok(RpbGetBucketResp { props: props::to_message(&props::render(owner, effective)) })

@@ -1,5 +1,3 @@
-//! Encodes versions and vclocks.
-
 use bytes::Bytes;
 use cartwheel_core::Answer;
 use cartwheel_core::version::{Context, Value, Version};
@@ -15,7 +13,7 @@ pub(super) enum Extent {
     Head,
 }
 
-/// Decodes the context that a client sends back. An empty vclock means that the client has not read the key.
+/// An empty vclock means that the client has not read the key.
 pub(super) fn context_of(vclock: &[u8]) -> Result<Context, Refusal> {
     if vclock.is_empty() {
         return Ok(Context::default());

@@ -49,7 +49,7 @@ pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
     props
 }
 
-/// Converts the result of [`render`](super::render()) to a message. Properties without a field in the message are omitted.
+/// `props` is the result of [`render`](super::render()). Properties without a field in the message are omitted.
 pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
     let number = |name: &str| props.get(name)?.as_u64().and_then(|number| u32::try_from(number).ok());
     let quorum = |name: &str| {

@@ -16,7 +16,7 @@ pub struct OwnerProps {
     pub is_active: bool,
     /// The member that is reported as Riak's claimant. The default type ignores this field.
     pub claimant: String,
-    /// This is true if the node uses Riak's defaults for untyped buckets.
+    /// This applies only to untyped buckets.
     pub riak_defaults: bool,
 }
 

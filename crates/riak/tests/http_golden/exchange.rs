@@ -138,10 +138,9 @@ fn check_equal<T: PartialEq + Debug>(theirs: &T, ours: &T) -> Result<(), String>
     if theirs == ours { Ok(()) } else { Err(format!("theirs: {theirs:?}\nours:   {ours:?}\n")) }
 }
 
-/// The start of a body with properties.
 const PROPS: &str = "{\"props\":";
 
-/// Parses the properties in a body. Their order does not matter.
+/// The order of the properties does not matter.
 fn props(body: &str) -> Option<BTreeMap<String, Value>> {
     let shown: BTreeMap<String, BTreeMap<String, Value>> = serde_json::from_str(body).ok()?;
     shown.get("props").cloned()

@@ -109,7 +109,6 @@ impl ReplacedValues {
     }
 }
 
-/// Decodes both responses, applies `change` to them, and returns them as text.
 fn format_both<M: Message + Default + Debug>(
     theirs: &Bytes,
     ours: &Bytes,
@@ -120,7 +119,6 @@ fn format_both<M: Message + Default + Debug>(
     (format!("{theirs:?}"), format!("{ours:?}"))
 }
 
-/// Does the same as [`format_both`], but applies `change` to each response separately.
 fn format_each<M: Message + Default + Debug>(
     theirs: &Bytes,
     ours: &Bytes,

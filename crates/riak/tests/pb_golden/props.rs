@@ -1,5 +1,3 @@
-//! Replays recorded messages about properties.
-
 use bytes::Bytes;
 use cartwheel_riak::pb::frame::Frame;
 use cartwheel_riak::pb::props::{parse, render, to_refusal};

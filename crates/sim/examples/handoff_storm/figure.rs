@@ -2,11 +2,11 @@
 
 use std::fmt::Write;
 
-/// The time at which the home stops, in milliseconds.
+/// The time at which the home stops.
 pub const DOWN_MS: u64 = 5_000;
-/// The time at which the home starts again, in milliseconds.
+/// The time at which the home starts again.
 pub const UP_MS: u64 = 30_000;
-/// The latency target of the controller, in milliseconds.
+/// The latency target of the controller.
 pub const TARGET_MS: u64 = 50;
 
 const WIDTH: f64 = 880.0;
@@ -148,7 +148,7 @@ fn target(svg: &mut String) {
     text(svg, "", (WIDTH - RIGHT - 6.0, y - 6.0), "end", "target 50 ms");
 }
 
-/// Draws a line through `points`, with a gap for each `None`.
+/// Each `None` leaves a gap.
 fn line(svg: &mut String, class: &str, points: impl Iterator<Item = Option<(f64, f64)>>) {
     let mut path = String::new();
     let mut pen_up = true;

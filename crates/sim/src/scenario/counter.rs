@@ -23,7 +23,6 @@ pub enum Counter {
     /// A get found concurrent versions.
     SiblingReads,
     Suspicions,
-    /// A node forwarded a put to a coordinator.
     Forwards,
     /// A node repeated its earlier response to a repeated request.
     RequestsRepeated,
@@ -109,7 +108,6 @@ pub enum Counter {
     BlindPuts,
     /// A client put a value with the context of an earlier visit.
     Updates,
-    /// A client read several keys in a row.
     Scans,
     TypesSet,
     /// A client listed all keys of a bucket, or all buckets.

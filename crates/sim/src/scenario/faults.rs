@@ -194,7 +194,6 @@ impl Fault {
         self.times().1
     }
 
-    /// Returns the fields `at` and `lasts`.
     fn times(&mut self) -> (&mut Span, Option<&mut Span>) {
         match self {
             Self::Crash { at, lasts, .. }

@@ -10,9 +10,9 @@ use super::{Span, millis};
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Latency {
-    /// Every sample has this duration.
+    /// Sampling draws no random number.
     Fixed { value: Span },
-    /// All durations between two limits are equally likely.
+    /// `max` must not be below `min`.
     Uniform { min: Span, max: Span },
     /// A minimum plus an exponentially distributed (memoryless) part with this mean.
     Exponential {

@@ -32,7 +32,7 @@ impl fmt::Display for ScenarioError {
 }
 
 impl Scenario {
-    /// Reads and checks the file at `path`.
+    /// Checks the values like [`Self::parse`]. An unreadable file gives an error without a line or a key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
         let file = path.display().to_string();
         let text = std::fs::read_to_string(path).map_err(|error| ScenarioError {
@@ -73,7 +73,6 @@ impl Scenario {
     }
 }
 
-/// Rewrites an error message of serde in the terms of TOML.
 fn in_terms_of_toml(message: &str) -> String {
     if message.starts_with("wanted exactly 1 element, more than 1") {
         return "several kinds; allowed: one of them".into();

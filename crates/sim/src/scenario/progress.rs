@@ -40,7 +40,6 @@ impl WorkloadSpec {
 }
 
 impl Latency {
-    /// Returns whether all samples are shorter than `limit`.
     fn is_below(&self, limit: Span) -> bool {
         match self {
             Self::Fixed { value } => *value < limit,

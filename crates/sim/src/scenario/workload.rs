@@ -103,7 +103,7 @@ pub enum ArrivalSpec {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum PopularitySpec {
-    /// All keys are equally popular.
+    /// Each key is drawn with the probability 1 / `keys`.
     Uniform,
     /// Zipf's law: the i-th most popular key is 1 / i^theta times as popular as the first one. The order of the keys
     /// depends on the seed. With a `theta` of 0 all keys are equally popular. YCSB uses 0.99.
@@ -184,7 +184,7 @@ impl KindSpec {
 }
 
 impl WorkloadSpec {
-    /// Returns the popularity that the scenario sets, or else the default of the workload's kind.
+    /// Falls back to the default of the workload's kind.
     pub fn popularity(&self) -> PopularitySpec {
         self.popularity.clone().unwrap_or_else(|| self.kind.default_popularity())
     }

@@ -48,7 +48,6 @@ fn source(users: &[&str], cidr: &str, method: &str) -> SecurityRequest {
     SecurityRequest::AddSource { users, cidr: cidr.to_owned(), method: method.to_owned() }
 }
 
-/// Returns a cluster with the user alice, her groups, their grants, and the networks from which she may connect.
 fn shop() -> TestCluster {
     let mut shop = TestCluster::new();
     let hash = Some(hash_password("milk").to_string());

@@ -16,7 +16,6 @@ fn part(key: &'static str, is_last: bool) -> Part {
     Part { entries: vec![Entry { term: Bytes::new(), key: key.into() }], is_last }
 }
 
-/// Returns a policy in which alice may list keys.
 fn listing() -> Policy {
     let mut policy = users();
     for permission in [Permission::ListKeys, Permission::ListBuckets, Permission::Index] {
@@ -28,7 +27,6 @@ fn listing() -> Policy {
 /// The text names the change.
 type PolicyChange = (&'static str, fn(&mut Policy));
 
-/// Returns the changes that can happen between two parts of a listing.
 fn changes() -> [PolicyChange; 4] {
     [
         ("the user is deleted", |policy| drop(policy.users.remove("alice"))),

@@ -26,7 +26,6 @@ type RequiredAccess = (&'static [Permission], &'static str);
 
 const ANY_USER: RequiredAccess = (&[], "");
 
-/// Each method and path, with the required permissions.
 const CALLS: &[(&str, RequiredAccess)] = &[
     ("GET /ping", ANY_USER),
     ("GET /", ANY_USER),
@@ -207,7 +206,6 @@ impl<M: Message> EncodableMessage for M {
 struct TestClient {
     /// The user's name and password.
     user: Option<&'static str>,
-    /// The permissions of `alice`, and their scopes.
     grants: Vec<(Permission, &'static str)>,
 }
 

@@ -1,5 +1,3 @@
-//! Decodes operations on data types.
-
 use cartwheel_core::datatype::{Field, FieldKind, FieldOp, MapOp, Op, PRECISION_DEFAULT, SetOp};
 
 use crate::pb::code;

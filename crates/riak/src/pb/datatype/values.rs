@@ -1,5 +1,3 @@
-//! Encodes the values of data types.
-
 use bytes::Bytes;
 use cartwheel_core::datatype::{Counter, Field, FieldKind, FieldValue, Kind, Map, Set, State};
 

@@ -174,7 +174,6 @@ pub struct RpbBucketProps {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
 #[repr(i32)]
 pub enum ReplMode {
-    /// Nothing is replicated.
     False = 0,
     /// Each write is replicated at once.
     Realtime = 1,

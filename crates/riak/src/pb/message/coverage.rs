@@ -13,7 +13,6 @@ pub struct RpbGetBucketKeyPreflistReq {
     pub bucket_type: Option<Bytes>,
 }
 
-/// The nodes are in the order of the preference list.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RpbGetBucketKeyPreflistResp {
     #[prost(message, repeated, tag = "1")]

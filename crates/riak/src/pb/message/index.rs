@@ -1,5 +1,3 @@
-//! Defines messages about secondary indexes.
-
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 

@@ -49,7 +49,6 @@ pub struct RpbGetResp {
     pub content: Vec<RpbContent>,
     #[prost(bytes = "bytes", optional, tag = "2")]
     pub vclock: Option<Bytes>,
-    /// This is true if the client's copy is up to date.
     #[prost(bool, optional, tag = "3")]
     pub unchanged: Option<bool>,
 }
