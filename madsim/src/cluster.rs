@@ -82,7 +82,7 @@ fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>
 }
 
 impl Cluster {
-    /// Creates the nodes, but does not start them.
+    /// Does not start the nodes.
     pub fn new(plan: &Plan, sabotage: Option<PlantedBug>, trace: Trace, data: &Path) -> Self {
         let hosts = (0..plan.nodes).map(|node| {
             let machine = Handle::current().create_node().name(name(node)).ip(ip(node)).build();

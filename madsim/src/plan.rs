@@ -40,7 +40,6 @@ pub enum Kind {
     Pause(usize),
     /// No packets pass between these nodes and the others, in either direction.
     Partition(Vec<usize>),
-    /// No packets pass from one node to another one.
     OneWay {
         from: usize,
         to: usize,

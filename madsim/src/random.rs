@@ -25,7 +25,7 @@ impl RandomSource {
         range.start + self.below(range.end - range.start)
     }
 
-    /// Returns a time in the range, in whole milliseconds.
+    /// The result is a whole number of milliseconds.
     pub fn time(&mut self, ms: Range<usize>) -> Duration {
         Duration::from_millis(self.within(ms) as u64)
     }

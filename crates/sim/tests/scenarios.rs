@@ -1,5 +1,3 @@
-//! Runs all scenario files with several seeds, and checks their expectations.
-
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;

@@ -1,5 +1,3 @@
-//! Shrinks failing seeds of the swarm to short scenario files that fail in the same way.
-
 use std::cell::Cell;
 
 use cartwheel_core::flaw::Flaw;

@@ -62,7 +62,7 @@ impl BootFile {
         StateFile::write(&Self::path(dir), COMMENT, &fields)
     }
 
-    /// Removes the boot file durably. The next start then treats the data as that of another store.
+    /// The removal is durable. The next start then treats the data as that of another store.
     pub fn remove(dir: &Path) -> Result<(), OpenError> {
         remove_file(&Self::path(dir))
     }

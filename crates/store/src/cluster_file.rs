@@ -55,14 +55,14 @@ pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
     Ok(decoded.ok())
 }
 
-/// Replaces the cluster state in `dir`, durably.
+/// The new state is durable when this returns.
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();
     replace(&path(dir), &bytes)
 }
 
-/// Removes the cluster state durably. This is necessary when the data is no longer that of the store which saved it.
+/// The removal is durable. It is necessary when the data is no longer that of the store which saved it.
 pub fn remove(dir: &Path) -> Result<(), OpenError> {
     remove_file(&path(dir))
 }

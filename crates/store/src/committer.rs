@@ -61,7 +61,6 @@ impl Committer {
         Self { engine, completions, unsynced: None, pending: VecDeque::new() }
     }
 
-    /// Returns true if updates are left over from the last [`commit`](Self::commit).
     pub fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }

@@ -262,7 +262,7 @@ impl Database {
         self.shared.freeze_if_full()
     }
 
-    /// Applies `batch`, durably.
+    /// Unlike [`commit`](Self::commit), this also syncs.
     pub fn write(&self, batch: Batch) -> Result<(), EngineError> {
         if !batch.is_empty() {
             self.commit(batch)?;

@@ -116,7 +116,7 @@ pub fn exists(dir: &Path) -> Result<bool, OpenError> {
     }
 }
 
-/// Creates an empty engine. After a crash, the engine is either complete or missing.
+/// After a crash, the engine is either complete or missing.
 pub fn create(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
     let (path, temporary) = (directory(dir), new_directory(dir));
     remove_directory(&temporary).map_err(OpenError::io("remove", &temporary))?;
@@ -154,7 +154,6 @@ fn owner_entries(identity: &Identity, store: StoreId) -> Batch {
 }
 
 impl Engine {
-    /// Opens the engine that [`create`] made in `dir`.
     pub fn open(dir: &Path, lock: DirectoryLock, indexing: Indexing) -> Result<Self, OpenError> {
         let path = directory(dir);
         let (db, damage_report) = Database::open(&path).map_err(OpenError::engine(&path))?;
@@ -214,7 +213,7 @@ impl Engine {
         parent_of(self.path())
     }
 
-    /// Replaces the saved cluster state, durably.
+    /// The new state is durable when this returns.
     pub fn save_cluster(&self, cluster: &Cluster) -> Result<(), StorageError> {
         self.check_not_fenced()?;
         cluster_file::write(self.data_directory(), cluster).map_err(|error| {
@@ -237,8 +236,8 @@ impl Engine {
         self.fenced.store(true, Ordering::SeqCst);
     }
 
-    /// Handles a failed read. A damaged block contains more than one key. So the store refuses all requests from now
-    /// on, until the engine has been [salvaged](crate::salvage).
+    /// A damaged block contains more than one key. So the store refuses all requests from now on, until the engine
+    /// has been [salvaged](crate::salvage).
     fn read_failed(&self, error: &EngineError) -> StorageError {
         tracing::error!(%error, "the storage engine cannot read");
         if error.is_damage() {
@@ -249,7 +248,6 @@ impl Engine {
         StorageError::Failed
     }
 
-    /// Returns true if a read has found damage on the disk.
     pub fn is_damaged(&self) -> bool {
         self.damaged.load(Ordering::SeqCst)
     }
@@ -263,7 +261,7 @@ impl Engine {
         if self.is_fenced() { None } else { self.recent.get(key) }
     }
 
-    /// Returns the record of `key`, as of the last commit.
+    /// Sees the last commit, even if that commit is not synced yet.
     pub fn read(&self, key: &Key) -> Result<Option<Record>, StorageError> {
         self.check_not_fenced()?;
         if let Some(record) = self.recent.get(key) {

@@ -21,12 +21,10 @@ impl Faults {
         self.sync.store(true, Ordering::SeqCst);
     }
 
-    /// Fails if a test has called [`Faults::fail_commits`].
     pub(crate) fn commit(&self) -> Result<(), EngineError> {
         check(&self.commit)
     }
 
-    /// Fails if a test has called [`Faults::fail_syncs`].
     pub(crate) fn sync(&self) -> Result<(), EngineError> {
         check(&self.sync)
     }

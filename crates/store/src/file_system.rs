@@ -51,13 +51,13 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_directory(parent_of(path))
 }
 
-/// Copies the content of a file, durably.
+/// The content of the copy is durable when this returns.
 pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     fs::copy(from, to)?;
     File::open(to)?.sync_all()
 }
 
-/// Renames an entry of `dir`, durably.
+/// The new name is durable when this returns. Both paths must be entries of `dir`.
 pub fn rename(dir: &Path, from: &Path, to: &Path) -> Result<(), OpenError> {
     fs::rename(from, to).map_err(OpenError::io("rename", from))?;
     sync_directory(dir).map_err(OpenError::io("sync", dir))
@@ -71,7 +71,7 @@ pub fn remove_file(path: &Path) -> Result<(), OpenError> {
     }
 }
 
-/// Removes a directory and its content, if it exists.
+/// Removes the content too. A missing directory is not an error.
 pub fn remove_directory(path: &Path) -> io::Result<()> {
     match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

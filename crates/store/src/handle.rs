@@ -183,7 +183,6 @@ impl StoreHandle {
         self.engine.db.free_min()
     }
 
-    /// Returns the number of hash trees that are still incomplete since the start.
     pub fn trees_missing(&self) -> usize {
         self.engine.trees_missing()
     }

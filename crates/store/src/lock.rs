@@ -50,7 +50,6 @@ impl DirectoryLock {
     }
 }
 
-/// Returns true if `path` still leads to `file`.
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
     let (opened, found) = (file.metadata()?, fs::metadata(path)?);
     Ok((opened.dev(), opened.ino()) == (found.dev(), found.ino()))

@@ -168,7 +168,6 @@ fn or_if_damaged<T>(read: Result<Option<T>, OpenError>, instead: Option<T>) -> R
     }
 }
 
-/// Creates `dir` and its missing parent directories, durably.
 fn create_durably(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());

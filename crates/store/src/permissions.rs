@@ -67,7 +67,6 @@ mod tests {
         assert_eq!(make_private(dir.path()).expect("it is ours"), Some(0o755));
         assert_eq!(mode(dir.path()), 0o700);
         assert_eq!(make_private(dir.path()).expect("it is ours"), None);
-        // A failure is only logged.
         restrict_access(&dir.path().join("missing"));
     }
 }

@@ -27,7 +27,6 @@ pub struct Trees {
 
 struct State {
     trees: BTreeMap<Partition, Tree>,
-    /// The partitions whose trees are incomplete.
     missing: BTreeSet<Partition>,
 }
 
@@ -59,7 +58,7 @@ impl Trees {
         }
     }
 
-    /// Discards the tree of `partition`, so that it is built again.
+    /// The tree builder then builds the tree again.
     pub fn discard(&self, partition: Partition) {
         let mut state = lock(&self.state);
         state.trees.remove(&partition);

@@ -15,7 +15,6 @@ use crate::handle::Completions;
 use crate::reader;
 use crate::sync::lock;
 
-/// The number of records that the tree builder reads between two rounds of requests.
 const TREE_RECORDS_PER_STEP: usize = 1_024;
 
 pub enum Job {
@@ -103,7 +102,6 @@ pub enum Step {
 }
 
 impl Step {
-    /// Does `work` with the next request in `queue`.
     fn run<T>(queue: &Receiver<T>, when_idle: IdlePolicy, work: impl FnOnce(T)) -> Self {
         let next = match when_idle {
             IdlePolicy::Wait => queue.recv().map_err(|_| TryRecvError::Disconnected),

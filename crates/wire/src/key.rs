@@ -16,8 +16,7 @@ const ESCAPE: u8 = 0x00;
 const ZERO: u8 = 0xff;
 const END: u8 = 0x01;
 
-/// Checks whether `key` respects [`KEY_BYTES_MAX`]. Client APIs refuse longer keys, because peers and disks would refuse them
-/// too.
+/// Client APIs refuse keys that exceed [`KEY_BYTES_MAX`], because peers and disks would refuse them too.
 pub fn key_fits(key: &Key) -> bool {
     check_parts([key.bucket_type(), key.bucket(), key.key()]).is_ok()
 }

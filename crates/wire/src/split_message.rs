@@ -63,7 +63,6 @@ impl SplitMessage {
         write_padded_varint(&mut self.bytes[position..position + LENGTH_BYTES], length as u64);
     }
 
-    /// Appends the field `tag`, which consists of everything that `content` appends.
     pub fn put_field(&mut self, tag: u32, content: impl FnOnce(&mut Self)) {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         let slot = self.reserve_length();
@@ -71,7 +70,6 @@ impl SplitMessage {
         self.fill_length(slot);
     }
 
-    /// Appends the field `tag`, which consists of `data`.
     pub(crate) fn put_value(&mut self, tag: u32, data: Bytes, stored_as: Option<Dot>) {
         encode_key(tag, WireType::LengthDelimited, &mut self.bytes);
         encode_varint(data.len() as u64, &mut self.bytes);

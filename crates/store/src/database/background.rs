@@ -241,7 +241,6 @@ impl DatabaseState {
         }
     }
 
-    /// Waits until the next batch may begin.
     pub fn wait_for_merges(&self) {
         let mut state = lock(&self.tasks.state);
         let Some(at) = state.next_batch_at.take() else { return };

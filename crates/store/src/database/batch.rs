@@ -80,7 +80,6 @@ impl Batch {
         }
     }
 
-    /// Returns `None` if the bytes are not a valid batch.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mut batch = Self::default();
         while !bytes.is_empty() {
@@ -118,7 +117,6 @@ impl<'a> BatchWriter<'a> {
         Self { database, batch }
     }
 
-    /// Lets `add` add changes to the batch, and writes the batch if it is full.
     pub fn add(&mut self, add: impl FnOnce(&mut Batch)) -> Result<(), EngineError> {
         add(&mut self.batch);
         let is_full = self.batch.bytes() >= WRITER_BATCH_BYTES;

@@ -24,7 +24,7 @@ impl EngineError {
         Self::Damaged(format!("{} is damaged: {reason}", path.display()))
     }
 
-    /// Returns true if data on the disk is damaged or unreadable.
+    /// Unreadable data counts as damage too.
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::Damaged(_) => true,

@@ -17,7 +17,7 @@ use super::{DatabaseState, EngineError, Keyspace};
 const PARTS: u8 = 64;
 
 impl DatabaseState {
-    /// Merges all tables of `keyspace` into the last level, as far as the free space allows it.
+    /// Merges only as far as the free space allows.
     pub fn merge_into_last_level(&self, keyspace: Keyspace) -> Result<(), EngineError> {
         self.merge_in_pieces(keyspace)?;
         let levels = self.level_bytes(keyspace);

@@ -24,7 +24,6 @@ use crate::yielding::{YieldingMerges, yielding};
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
-/// The maximum number of table files that are kept open.
 const FILES_MAX: usize = 256;
 
 /// The sequence number that tells `lsm-tree` that earlier versions of all keys can be dropped. No reader needs them,

@@ -277,7 +277,6 @@ impl PageBuilder {
         }
     }
 
-    /// Returns the last page.
     fn finish(self) -> EntryPage {
         EntryPage { next: None, ..self.page }
     }

@@ -106,7 +106,6 @@ impl Engine {
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
-        // The index and the records come from one snapshot.
         let snapshot = self.db.snapshot();
         let records = snapshot.range(Keyspace::Tombstones, (from, Bound::Unbounded)).map(|entry| {
             let (disk_key, _) = entry?;

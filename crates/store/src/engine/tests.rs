@@ -1,5 +1,3 @@
-//! Tests the engine with damaged files, and tests backups.
-
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -55,7 +53,7 @@ fn hint_or_tombstone(n: u64) -> Record {
     Record { siblings: Siblings::from_versions(versions), ..record }
 }
 
-/// Stores `now` under `key`. `None` removes the record.
+/// If `now` is `None`, this removes the record.
 pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
     let (disk_key, before) = (encode_key(key), engine.read(key).expect("readable"));
     let encoded = now.map(|now| encode_with_checksum(&disk_key, now).expect("small").into());

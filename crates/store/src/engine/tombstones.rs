@@ -1,7 +1,5 @@
-//! Maintains the index of tombstones.
-//!
-//! A directory of a release without this index gets one when it is opened. The marker that the index is complete is
-//! written last. So if a crash or a damaged block interrupts the building, the next start builds the index again.
+//! A directory of a release without the index of tombstones gets one when it is opened. The marker that the index is
+//! complete is written last. So if a crash or a damaged block interrupts the building, the next start builds it again.
 
 use cartwheel_core::replica::Record;
 

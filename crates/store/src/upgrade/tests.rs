@@ -126,7 +126,6 @@ fn identity() -> Identity {
     Identity { cluster: "shop".into(), node: "n1".into() }
 }
 
-/// Unpacks a data directory that the first release wrote.
 fn unpack_format_1() -> (TempDir, PathBuf) {
     let (parent, fixture) =
         (TempDir::new().expect("a directory"), "../cartwheel/tests/real/format_1/data.tar.gz");

@@ -18,7 +18,6 @@ use crate::writer::Promises;
 
 /// The default number of images.
 const IMAGES: usize = 300;
-/// The number of power cuts of one directory before the test begins with another one.
 const POWER_CUTS_PER_DIRECTORY: usize = 6;
 /// The number of times that the program is killed and started again before the power fails.
 const KILLS_PER_RECORDING: usize = 2;

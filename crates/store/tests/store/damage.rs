@@ -92,7 +92,6 @@ fn restart(dir: &Path, held: &BTreeMap<Key, Siblings>) -> Restart {
     panic!("the store fails after each start");
 }
 
-/// A node that has started again on a damaged directory.
 struct Restart {
     store: u64,
     /// The number of records that the store does not return as they were written, or does not list.

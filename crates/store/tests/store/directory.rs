@@ -15,7 +15,6 @@ fn open_error(dir: &Path, identity: &Identity) -> OpenError {
     }
 }
 
-/// Creates a directory with a store that was stopped cleanly.
 fn create_store() -> TempDir {
     let dir = TempDir::new().expect("a directory");
     start(dir.path()).close();

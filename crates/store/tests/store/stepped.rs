@@ -1,5 +1,3 @@
-//! Tests a store whose workers the caller runs step by step.
-
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 

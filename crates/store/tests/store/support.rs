@@ -64,7 +64,7 @@ pub fn delete(request: u64, seen: &Siblings, hint_home: Option<NodeId>) -> Updat
     update
 }
 
-/// Returns the values of `siblings`, sorted.
+/// The result is sorted.
 pub fn values(siblings: &Siblings) -> Vec<String> {
     let data = siblings.versions().iter().filter_map(|version| match &version.value {
         Value::Data(data) => Some(String::from_utf8_lossy(data).into_owned()),
@@ -114,7 +114,7 @@ impl TestStore {
         self.completions.recv_timeout(TIMEOUT).expect("the store answers")
     }
 
-    /// Applies `update` and waits until it is durable.
+    /// Waits until the update is durable.
     pub fn apply(&self, key: &Key, update: Update) -> Result<Result<Change, UpdateError>, StorageError> {
         let ticket = self.submit(StorageOp::Apply { key: key.clone(), update });
         let mut outcome = None;
@@ -158,7 +158,7 @@ impl TestStore {
         self.hints_for(home, None, u32::MAX).into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Submits a request that has a single completion, and returns the completion.
+    /// The request must have a single completion.
     pub fn execute(&self, op: StorageOp) -> StorageCompletion {
         self.submit(op);
         let mut completions = self.receive();
@@ -192,7 +192,7 @@ impl TestStore {
         self.read_pages(3, |after, limit| StorageOp::ScanTombstones { after, limit }).0
     }
 
-    /// Saves the cluster state, and waits until it is durable.
+    /// Waits until the state is durable.
     pub fn save_cluster(&self, op: StorageOp) -> Result<(), StorageError> {
         match self.execute(op) {
             StorageCompletion::Saved { result, .. } => result,

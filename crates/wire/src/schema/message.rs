@@ -120,7 +120,6 @@ schema! {
             NotAMember(NoData) = 8,
             NoType(NoData) = 9,
             OneValue(NoData) = 10,
-            /// The data type has refused the operation.
             Refused(Refusal) = 11,
         },
         /// The details of an error that `kind` cannot express. Older releases ignore this field and use `kind`.
@@ -166,7 +165,6 @@ schema! {
         keys: Option<BoundedList<NamedKey, KEYS_PER_STEP_MAX>> = 3,
     }
 
-    /// A key with the digest of its versions.
     message NamedKey { key: Option<Key> = 1, digest: flat(2, 3) Halves23 }
 
     message Membership {

@@ -14,7 +14,6 @@ use prost::Message as _;
 
 use crate::golden::{cluster, siblings};
 
-/// The envelope and the write reply of a future release.
 #[derive(Clone, PartialEq, prost::Message)]
 struct NewerEnvelope {
     #[prost(message, optional, tag = "1")]
@@ -39,7 +38,6 @@ struct NewerWriteReply {
     held: Option<EmptyMessage>,
     #[prost(uint32, optional, tag = "2")]
     error: Option<u32>,
-    /// A new kind of result: the disk is full.
     #[prost(message, optional, tag = "4")]
     disk_full: Option<EmptyMessage>,
 }
@@ -68,7 +66,6 @@ fn older_nodes_ignore_the_time_in_a_context() {
     assert!(bytes[5..].starts_with(&from_older[5..]), "the time comes last");
 }
 
-/// A read as earlier releases decode it.
 #[derive(Clone, PartialEq, prost::Message)]
 struct OlderEnvelope {
     #[prost(message, optional, tag = "1")]

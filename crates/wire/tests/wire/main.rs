@@ -1,5 +1,3 @@
-//! Tests the encodings through the public functions of the crate.
-
 mod arbitrary;
 mod evolution;
 mod golden;

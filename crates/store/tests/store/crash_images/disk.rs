@@ -92,7 +92,7 @@ impl Disk {
         Node { number: self.nodes, is_folder }
     }
 
-    /// Returns the file or directory at `path`, which is relative to the root.
+    /// `path` is relative to the root.
     pub fn find(&self, path: &Path) -> Option<Node> {
         path.components().try_fold(ROOT, |folder, name| match name {
             Component::Normal(name) => {
@@ -123,7 +123,6 @@ impl Disk {
         }
     }
 
-    /// Returns the contents of all files, by their paths.
     pub fn files(&self) -> BTreeMap<PathBuf, &[u8]> {
         let mut files = BTreeMap::new();
         self.add_files(Path::new(""), ROOT, &mut files);
@@ -148,7 +147,7 @@ impl Disk {
         self.contents.get(&file).map_or(&[], Vec::as_slice)
     }
 
-    /// Writes everything to the empty directory `path`.
+    /// `path` must be an empty directory.
     pub fn write(&self, path: &Path) {
         self.write_folder(path, ROOT);
     }

@@ -25,7 +25,6 @@ enum Event {
     Printed(String),
 }
 
-/// Tells whether a change survives a power cut.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Fate {
     Durable,
@@ -95,7 +94,6 @@ impl Recording {
         (self.now, self.events) = (reader.now, reader.events);
     }
 
-    /// Returns the number of files that were removed.
     pub fn removed(&self) -> usize {
         let is_removal = |event: &&Event| matches!(event, Event::Changed(Change::Name { node: None, .. }));
         self.events.iter().filter(is_removal).count()
@@ -146,7 +144,6 @@ struct Reader {
     dir: PathBuf,
     now: Disk,
     events: Vec<Event>,
-    /// The current position in each open file.
     positions: BTreeMap<String, usize>,
     /// The beginnings of calls by thread, with the number of events before them.
     unfinished: BTreeMap<String, (String, usize)>,
@@ -238,7 +235,6 @@ impl Reader {
         self.events.push(Event::Changed(change));
     }
 
-    /// Returns `None` if `path` is outside the recorded directory.
     fn relative_path(&self, path: &Path) -> Option<PathBuf> {
         path.strip_prefix(&self.dir).ok().map(Path::to_owned)
     }

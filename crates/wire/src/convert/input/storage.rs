@@ -1,5 +1,3 @@
-//! Converts the completions of storage operations.
-
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::TreeHash;
 use cartwheel_core::replica::{Change, UpdateError};
