@@ -1,11 +1,8 @@
 #!/usr/bin/env bash
-# Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves. In each round a fourth node joins, loses
-# its disk, and leaves. A round takes about three minutes, and the cluster needs 3 GB in TMPDIR. CARTWHEEL names another binary.
-#
-#   bench/background.sh [ROUNDS]
+# Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: a fourth node joins, loses its disk, and
+# leaves. This takes about a quarter of an hour, and needs 4 GB in TMPDIR. CARTWHEEL names another binary.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-rounds=${1:-5}
 
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
@@ -25,27 +22,24 @@ measure() { # measure PHASE
     awk '{ printf "  %-10s reads %5.1f ms, updates %5.1f ms\n", $1, $2, $3 }' >&2
 }
 
+# Measures one window after the other until the data has moved, and then the cluster at rest.
 measure_transfer() { # measure_transfer PHASE
   local began=$SECONDS
-  measure "$1"
-  "$cartwheel" cluster transfers --watch >/dev/null 2>&1
-  echo "  the data had moved after $((SECONDS - began)) s" >&2
+  { "$cartwheel" cluster transfers --watch >/dev/null 2>&1 && echo "  the data had moved after $((SECONDS - began)) s" >&2; } &
+  local watch=$!
+  while kill -0 "$watch" 2>/dev/null; do measure "$1"; done
+  wait "$watch"
+  measure rest
 }
 
-start_node() {
-  "$cartwheel" serve --config "$dir/nodes/$node/node.toml" 2>>"$dir/$node.log" &
-  process=$!
+start_fourth_node() {
+  "$cartwheel" serve --config "$dir/nodes/n4/node.toml" 2>>"$dir/n4.log" &
+  fourth=$!
   sleep 3
 }
 
-stop_node_and_delete_its_data() {
-  kill "$process"
-  wait "$process"
-  rm -r "$dir/nodes/$node/data"
-}
-
 commit() { # commit CHANGE
-  "$cartwheel" cluster "$1" "$node" >/dev/null
+  "$cartwheel" cluster "$1" n4 >/dev/null
   "$cartwheel" cluster commit >/dev/null
 }
 
@@ -58,32 +52,29 @@ echo "loading 300,000 records" >&2
 bench --duration 20s --load-time-max 5m >/dev/null
 measure rest
 
-for round in $(seq "$rounds"); do
-  echo "round $round of $rounds" >&2
-  node=n$((round + 3))
-  "$cartwheel" dev add --data "$dir/nodes" >/dev/null
-  start_node
-  commit join
-  measure_transfer join
-  stop_node_and_delete_its_data
-  start_node
-  measure_transfer lost-disk
-  commit leave
-  measure_transfer leave
-  stop_node_and_delete_its_data
-  sleep 10
-  measure rest
-done
+"$cartwheel" dev add --data "$dir/nodes" >/dev/null
+start_fourth_node
+commit join
+measure_transfer join
 
-# A phase at rest can contain a flush, or a pause of the machine. So a round is compared with the better of the two beside it.
-ratios() { # ratios PHASE COLUMN
-  awk -v phase="$1" -v column="$2" '
-    $1 == phase { busy = $column }
-    $1 == "rest" { if (busy) print busy / (before < $column ? before : $column); before = $column }' "$dir/results" | sort -g |
-    awk '{ v[NR] = $1 } END { printf "%.1f (%.1f to %.1f)", (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2, v[1], v[NR] }'
+kill "$fourth"
+wait "$fourth"
+rm -r "$dir/nodes/n4/data"
+start_fourth_node
+measure_transfer lost-disk
+
+commit leave
+measure_transfer leave
+
+# A window at rest can contain a flush, or a pause of the machine. So the ratios compare with the best one.
+windows() { grep "^$1 " "$dir/results" | cut -d' ' -f"$2" | sort -g; } # windows PHASE COLUMN
+summary() { # summary PHASE COLUMN
+  windows "$1" "$2" | awk -v best="$(windows rest "$2" | sed -n 1p)" '{ v[NR] = $1 } END {
+    median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
+    printf "%5.1f ms %4.1f x (%.1f to %.1f)", median, median / best, v[1] / best, v[NR] / best }'
 }
-echo "p99.9 as a multiple of that at rest: median of $rounds rounds (lowest to highest)"
-printf '%-10s %-20s %s\n' '' reads updates
-for phase in join lost-disk leave; do
-  printf '%-10s %-20s %s\n' "$phase" "$(ratios "$phase" 2)" "$(ratios "$phase" 3)"
+echo "p99.9 in windows of 25 s: the median, and as a multiple of the best window at rest (lowest to highest)"
+printf '%-10s %7s  %-32s %s\n' '' windows ' reads' ' updates'
+for phase in rest join lost-disk leave; do
+  printf '%-10s %7s  %-32s %s\n' "$phase" "$(windows "$phase" 2 | wc -l)" "$(summary "$phase" 2)" "$(summary "$phase" 3)"
 done
