@@ -82,7 +82,7 @@ enum FailureKind {
     /// Any node may get the request again.
     NotExecuted,
     MaybeExecuted,
-    /// The node may have executed the request.
+    /// The node may have executed the request in this case too.
     NoResponse,
 }
 

@@ -78,7 +78,7 @@ impl Rebuild {
 }
 
 impl RecordRebuilder {
-    /// Starts to rebuild the record of `key`, because the store cannot read it.
+    /// Call this when the store cannot read the record of `key`.
     pub fn start(&mut self, cx: &mut Cx, key: &Key) {
         if self.records.contains_key(key) || self.records.len() >= RECORDS_MAX {
             return;

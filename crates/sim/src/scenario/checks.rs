@@ -1,4 +1,4 @@
-//! Checks the values in a scenario. An error consists of the key, and a message that names the allowed values.
+//! Refuses values that are out of range or contradict each other. An error names the key and the allowed values.
 
 use std::ops::RangeInclusive;
 

@@ -10,7 +10,7 @@ use crate::views::report::Report;
 /// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
 #[derive(Clone, Copy, Debug)]
 pub enum NodeEvent<'a> {
-    /// The node was started. This event occurs again at each restart.
+    /// This is the first event after each start of the node.
     Born {
         node: u32,
         config: &'a Config,
@@ -19,7 +19,7 @@ pub enum NodeEvent<'a> {
         outputs: &'a [Output],
         next: Option<Instant>,
     },
-    /// The node received an input.
+    /// The input can be a message, a request, a result of the store, or a timeout.
     Heard { node: u32, now: Now, input: &'a Input, outputs: &'a [Output], next: Option<Instant> },
 }
 

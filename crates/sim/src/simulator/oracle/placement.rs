@@ -101,7 +101,7 @@ fn has_equal_shares(cluster: &Cluster) -> bool {
     shares.all(|share| Some(share) == first)
 }
 
-/// Finds a partition that lists a node twice. `homes` contains the homes of each partition, one partition after the other.
+/// `homes` contains the homes of each partition, one partition after the other.
 fn find_double_home(homes: &[NodeId], partitions: usize) -> Option<String> {
     homes.chunks(homes.len() / partitions).enumerate().find_map(|(partition, homes)| {
         let twice = homes.iter().find(|home| homes.iter().filter(|other| other == home).count() > 1)?;
