@@ -5,7 +5,7 @@
 //! version vector. Instead, every write has its own [`WriteId`] and lists the writes that its client had seen. The
 //! checker demands the following:
 //!
-//! - Each acknowledged write is still held at the end, or a write whose client had seen it, directly or through other
+//! - At the end, replicas hold each acknowledged write, or a write whose client had seen it, directly or through other
 //!   writes.
 //! - A version that an acknowledged write has superseded does not return.
 //! - Of two siblings, neither was written by a client that had seen the other.

@@ -82,7 +82,7 @@ enum FailureKind {
     /// Any node may get the request again.
     NotExecuted,
     MaybeExecuted,
-    /// The node may have executed the request in this case too.
+    /// The client's time limit has passed. The node may have executed the request, but a retry need not stay with it.
     NoResponse,
 }
 

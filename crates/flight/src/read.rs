@@ -103,7 +103,7 @@ impl Iterator for Segment {
     }
 }
 
-/// Also returns the position after the head.
+/// This also returns the position after the head.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
     let frames = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1));

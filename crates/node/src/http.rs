@@ -159,7 +159,7 @@ async fn serve_requests(
 }
 
 impl ClientApi {
-    /// Also returns the connection's next state. The connection stays pending if the client may not use the API.
+    /// This also returns the connection's next state. The connection stays pending if the client may not use the API.
     async fn handle_request(
         &self,
         request: Request<Incoming>,

@@ -12,7 +12,7 @@ const LOG_BURST_MAX: u32 = 20;
 /// Each interval allows one more log line.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Also decides which rejections are logged.
+/// The counter also decides which rejections are logged.
 #[derive(Debug, Default)]
 pub(crate) struct RejectionCounter {
     total: AtomicU64,

@@ -27,7 +27,7 @@ pub struct RecordedKey {
     pending: BTreeMap<Ticket, Option<Update>>,
 }
 
-/// Returns the one of `keys` that the recordings contain, and its state on each node. If they contain none of them, this is the last one,
+/// Returns the one of `keys` that the recordings contain, and its state on each node. If no key is recorded, it returns the last one,
 /// which has a bucket type. The function returns `None` if there are no keys.
 pub fn choose<'a>(
     keys: &'a [Key],

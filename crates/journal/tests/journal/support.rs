@@ -46,7 +46,7 @@ impl Model {
         }
     }
 
-    /// Also syncs the batch, which has a random size of up to 20,000 bytes.
+    /// This also syncs the batch, which has a random size of up to 20,000 bytes.
     pub fn write(&mut self, journal: &mut Journal<Directory>, rng: &mut Rng) -> Result<(), FileError> {
         let bytes_max = [10, 5_000, 20_000][rng.below(3)];
         let batch = vec![u8::try_from(rng.below(256)).expect("a byte"); 1 + rng.below(bytes_max)];

@@ -94,7 +94,7 @@ fn n_val(value: &Value, n: u8) -> Result<u8, PropertyError> {
     u8::try_from(requested).map_err(beyond)
 }
 
-/// Also accepts numbers and words, like Riak.
+/// This also accepts numbers and words, like Riak.
 fn boolean(name: &str, value: &Value) -> Result<bool, PropertyError> {
     let is_on = match value {
         Value::Bool(is_on) => Some(*is_on),

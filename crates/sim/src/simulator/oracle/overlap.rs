@@ -40,7 +40,7 @@ pub struct OverlapOracle {
 struct AckedWrites {
     /// The number of homes of the key. When it changes, the oracle forgets the earlier writes.
     n: u8,
-    /// Any one of the writes. The oracle needs it to look up the others in the ground truth.
+    /// The oracle needs any one of the writes to look up the others in the ground truth.
     example: Option<WriteId>,
     /// The writes by the number of homes that acknowledged them. If a put had to reach two sets of homes, the lower
     /// number counts.

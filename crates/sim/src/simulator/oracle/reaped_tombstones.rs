@@ -3,7 +3,7 @@
 //!
 //! Until then, a copy of the tombstone suppresses these versions. Afterwards, no node knows what the client of the delete
 //! had seen, so gets need not return that. Even an old copy of a disk must bring nothing back, because its node detects
-//! the copy. Only two kinds of versions may return: if a past was pruned, and if a request was executed twice.
+//! the copy. A version may return only if a past was pruned, or if a request was executed twice.
 
 use std::collections::BTreeMap;
 
@@ -106,8 +106,8 @@ mod tests {
     use crate::simulator::oracle::test_history::{TestHistory, dot, key, siblings, version};
     use cartwheel_core::version::Policy;
 
-    /// Returns the findings if `incoming` reaches a disk after the second write was reaped, a tombstone that had
-    /// superseded the first write. The other disks then hold `left`.
+    /// Returns the findings if `incoming` reaches a disk after the second write was reaped. That write is a tombstone
+    /// that had superseded the first one. The other disks then hold `left`.
     fn check_merge(incoming: u128, left: &[u128]) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);

@@ -184,7 +184,7 @@ impl Truth {
         siblings.versions().iter().filter_map(|version| self.of_version(version))
     }
 
-    /// Also counts what the client of `by` had seen through other writes.
+    /// This also counts what the client of `by` had seen through other writes.
     pub fn has_seen(&self, by: WriteId, write: WriteId) -> bool {
         let (Some(by), Some(write)) = (self.get(by), self.get(write)) else { return false };
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)

@@ -124,7 +124,7 @@ impl World {
         self.cuts.clear();
     }
 
-    /// Also handles the events at the last instant.
+    /// This also handles the events at the last instant.
     pub fn run_intervals(&mut self, intervals: u64) {
         for _ in 0..intervals {
             self.run_to(self.now + INTERVAL);

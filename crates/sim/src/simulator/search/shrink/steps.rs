@@ -463,7 +463,7 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     candidate
 }
 
-/// Also reduces the number of partitions.
+/// This also reduces the number of partitions.
 fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     let mut candidate = search.best.clone();
     let mut named: Vec<u32> = candidate.visit.iter().map(|visit| visit.client).collect();
@@ -588,7 +588,7 @@ fn simplify_faults(search: &mut Search<'_>) {
     }
 }
 
-/// Also ends the run soon after the last event.
+/// This also ends the run soon after the last event.
 fn round_times(search: &mut Search<'_>) {
     let last = event_times(&search.best).max().unwrap_or_default().ns();
     for more_ms in [100, 1_000, 5_000] {
