@@ -1,8 +1,11 @@
 #!/usr/bin/env bash
 # Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: a fourth node joins, loses its disk, and
 # leaves. This takes about a quarter of an hour, and needs 4 GB in TMPDIR. CARTWHEEL names another binary.
+#
+#   bench/background.sh [SECONDS OF EACH MEASUREMENT]
 set -euo pipefail
 cd "$(dirname "$0")/.."
+seconds=${1:-150}
 
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
@@ -17,19 +20,22 @@ bench() {
 }
 
 measure() { # measure PHASE
-  bench --no-load --duration 25s |
-    awk -v phase="$1" '$1 == "read" { read = $7 } $1 == "update" { print phase, read, $7 }' | tee -a "$dir/results" |
-    awk '{ printf "  %-10s reads %5.1f ms, updates %5.1f ms\n", $1, $2, $3 }' >&2
+  echo "measuring: $1" >&2
+  bench --no-load --duration "${seconds}s" |
+    awk -v phase="$1" '$1 == "read" { read = $7 } $1 == "update" { print read, $7, phase }' | tee -a "$dir/results" |
+    awk '{ printf "  reads %.1f ms, updates %.1f ms\n", $1, $2 }' >&2
 }
 
-# Measures one window after the other until the data has moved, and then the cluster at rest.
 measure_transfer() { # measure_transfer PHASE
   local began=$SECONDS
-  { "$cartwheel" cluster transfers --watch >/dev/null 2>&1 && echo "  the data had moved after $((SECONDS - began)) s" >&2; } &
+  {
+    "$cartwheel" cluster transfers --watch >/dev/null 2>&1
+    echo "  the data had moved after $((SECONDS - began)) s" >&2
+    ((SECONDS - began >= seconds)) || echo "  WARNING: the measurement includes time at rest; choose a shorter one" >&2
+  } &
   local watch=$!
-  while kill -0 "$watch" 2>/dev/null; do measure "$1"; done
+  measure "$1"
   wait "$watch"
-  measure rest
 }
 
 start_fourth_node() {
@@ -50,7 +56,7 @@ until grep -qs '^ready' "$dir/dev.log"; do
 done
 echo "loading 300,000 records" >&2
 bench --duration 20s --load-time-max 5m >/dev/null
-measure rest
+measure "at rest"
 
 "$cartwheel" dev add --data "$dir/nodes" >/dev/null
 start_fourth_node
@@ -61,20 +67,14 @@ kill "$fourth"
 wait "$fourth"
 rm -r "$dir/nodes/n4/data"
 start_fourth_node
-measure_transfer lost-disk
+measure_transfer "lost disk"
 
 commit leave
 measure_transfer leave
+measure "at rest"
 
-# A window at rest can contain a flush, or a pause of the machine. So the ratios compare with the best one.
-windows() { grep "^$1 " "$dir/results" | cut -d' ' -f"$2" | sort -g; } # windows PHASE COLUMN
-summary() { # summary PHASE COLUMN
-  windows "$1" "$2" | awk -v best="$(windows rest "$2" | sed -n 1p)" '{ v[NR] = $1 } END {
-    median = (v[int((NR + 1) / 2)] + v[int(NR / 2) + 1]) / 2
-    printf "%5.1f ms %4.1f x (%.1f to %.1f)", median, median / best, v[1] / best, v[NR] / best }'
-}
-echo "p99.9 in windows of 25 s: the median, and as a multiple of the best window at rest (lowest to highest)"
-printf '%-10s %7s  %-32s %s\n' '' windows ' reads' ' updates'
-for phase in rest join lost-disk leave; do
-  printf '%-10s %7s  %-32s %s\n' "$phase" "$(windows "$phase" 2 | wc -l)" "$(summary "$phase" 2)" "$(summary "$phase" 3)"
-done
+# A phase at rest can contain a merge, or a pause of the machine. So the ratios compare with the better one.
+best() { grep 'at rest$' "$dir/results" | cut -d' ' -f"$1" | sort -g | sed -n 1p; }
+printf '%-10s %19s %19s\n' p99.9 reads updates
+awk -v read="$(best 1)" -v update="$(best 2)" \
+  '{ printf "%-10s %8.1f ms %5.1f x %8.1f ms %5.1f x\n", $3 " " $4, $1, $1 / read, $2, $2 / update }' "$dir/results"
