@@ -1,5 +1,6 @@
 //! Scans for many records at once: hints, partitions, tombstones, and the keys of leaves.
 
+use std::iter::Peekable;
 use std::ops::Bound;
 
 use cartwheel_core::Key;
@@ -13,7 +14,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range, tombstones};
-use crate::database::{EngineError, KeyRange, Keyspace};
+use crate::database::{EngineError, Entries, KeyRange, Keyspace};
 use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
@@ -42,10 +43,23 @@ impl Engine {
     ) -> Result<Vec<(Key, Digest)>, StorageError> {
         let partitions = self.partition_count(partition)?;
         let snapshot = self.db.snapshot();
-        let mut keys = Vec::new();
-        for leaf in yielding(leaves) {
-            let (first, last) = leaf.tokens(partition, partitions);
-            for entry in snapshot.range(Keyspace::Records, token_range(first, last)) {
+        let tokens = leaves.iter().map(|leaf| leaf.tokens(partition, partitions));
+        let Some((_, end)) = tokens.clone().max() else { return Ok(Vec::new()) };
+        let (mut keys, mut previous) = (Vec::new(), None::<(Token, Peekable<Entries>)>);
+        for (first, last) in yielding(tokens) {
+            // A seek reads a block of each table. A node that fetches a partition asks for one leaf with records after the
+            // other, so the scan of the previous leaf usually stands at the right record already.
+            let mut records = previous
+                .take()
+                .filter(|(read_until, _)| *read_until < first)
+                .and_then(|(_, mut records)| {
+                    let is_behind = matches!(records.peek(), Some(Ok((key, _))) if token_of(key) < first);
+                    (!is_behind).then_some(records)
+                })
+                .unwrap_or_else(|| snapshot.range(Keyspace::Records, token_range(first, end)).peekable());
+            while let Some(entry) =
+                records.next_if(|next| !matches!(next, Ok((key, _)) if token_of(key) > last))
+            {
                 let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
                 let stored =
                     decode_stored(&disk_key, encoded).filter(|(_, record)| !record.siblings.is_empty());
@@ -54,6 +68,7 @@ impl Engine {
                     return Err(StorageError::Failed);
                 }
             }
+            previous = Some((last, records));
         }
         Ok(keys)
     }
@@ -75,7 +90,7 @@ impl Engine {
         // The index and the records come from one snapshot, so that each hint has its record.
         let snapshot = self.db.snapshot();
         let (mut hints, mut bytes) = (Vec::new(), 0);
-        for entry in snapshot.range(Keyspace::Hints, (from, Bound::Unbounded)) {
+        for entry in yielding(snapshot.range(Keyspace::Hints, (from, Bound::Unbounded))) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
             let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else { break };
@@ -145,7 +160,7 @@ impl Engine {
             digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
             is_owed: !record.hints.is_empty(),
         };
-        keys.iter().map(|key| Ok(name(self.read(key)?.unwrap_or_default()))).collect()
+        yielding(keys).map(|key| Ok(name(self.read(key)?.unwrap_or_default()))).collect()
     }
 
     /// Returns the partitions that have any records, in order. Each one takes a single seek.
@@ -159,12 +174,8 @@ impl Engine {
                 break;
             };
             let (disk_key, _) = entry.map_err(|error| self.read_failed(&error))?;
-            // The record is not decoded, so a damaged one counts too. A key that is too short for a token counts for
-            // the last partition.
-            let token = disk_key
-                .first_chunk::<8>()
-                .map_or(Token(u64::MAX), |token| Token(u64::from_be_bytes(*token)));
-            let partition = token.partition(partitions).max(next);
+            // The record is not decoded, so a damaged one counts too.
+            let partition = token_of(&disk_key).partition(partitions).max(next);
             occupied.push(partition);
             next = Partition(partition.0 + 1);
         }
@@ -180,7 +191,7 @@ impl Engine {
     fn stats(&self, partition: Partition) -> Result<PartitionStats, StorageError> {
         let root = self.tree_hashes(partition, &[TreeNode::ROOT]).ok().map(|hashes| hashes[0]);
         let mut stats = PartitionStats { root, ..PartitionStats::default() };
-        for entry in self.db.snapshot().range(Keyspace::Records, self.disk_range(partition)?) {
+        for entry in yielding(self.db.snapshot().range(Keyspace::Records, self.disk_range(partition)?)) {
             self.check_not_fenced()?;
             let (disk_key, encoded) = entry.map_err(|error| self.read_failed(&error))?;
             let Some((_, record)) = decode_stored(&disk_key, encoded) else { continue };
@@ -206,4 +217,9 @@ impl Engine {
     pub(super) fn check_not_fenced(&self) -> Result<(), StorageError> {
         if self.is_fenced() { Err(StorageError::Failed) } else { Ok(()) }
     }
+}
+
+/// The bytes that a damaged key lacks count as zeros, so that tokens are always in the order of their keys.
+fn token_of(disk_key: &[u8]) -> Token {
+    Token(u64::from_be_bytes(std::array::from_fn(|at| disk_key.get(at).copied().unwrap_or(0))))
 }

@@ -30,7 +30,11 @@ impl TestStore {
     }
 
     fn leaf(&self, partition: Partition, leaf: Leaf) -> Vec<(Key, Digest)> {
-        self.submit(StorageOp::LeafKeys { partition, leaves: vec![leaf] });
+        self.leaves(partition, vec![leaf])
+    }
+
+    fn leaves(&self, partition: Partition, leaves: Vec<Leaf>) -> Vec<(Key, Digest)> {
+        self.submit(StorageOp::LeafKeys { partition, leaves });
         match self.receive().as_slice() {
             [StorageCompletion::LeafKeys { result: Ok(keys), .. }] => keys.clone(),
             other => panic!("unexpected {other:?}"),
@@ -60,6 +64,29 @@ fn start_with_records(dir: &TempDir) -> TestStore {
         store.apply(&key, put(2 * n + 1, "bread")).unwrap().unwrap();
     }
     store
+}
+
+#[test]
+fn several_leaves_have_the_keys_of_each_one_in_any_order_and_with_gaps() {
+    let dir = TempDir::new().expect("a directory");
+    let store = start_with_records(&dir);
+    let mut found = 0;
+    for partition in (0..PARTITIONS).map(Partition) {
+        let mut tokens: Vec<_> = keys().iter().map(Key::token).collect();
+        tokens.retain(|token| token.partition(PARTITIONS) == partition);
+        tokens.sort();
+        let all: Vec<Leaf> = tokens.into_iter().map(|token| Leaf::of(token, PARTITIONS)).collect();
+        found += store.leaves(partition, all.clone()).len();
+        for leaves in [
+            all.iter().copied().step_by(2).collect::<Vec<_>>(),
+            all.iter().copied().rev().collect(),
+            all.iter().flat_map(|&leaf| [Leaf(leaf.0.saturating_sub(1)), leaf, leaf]).collect(),
+        ] {
+            let one_by_one: Vec<_> = leaves.iter().flat_map(|&leaf| store.leaf(partition, leaf)).collect();
+            assert_eq!(store.leaves(partition, leaves), one_by_one);
+        }
+    }
+    assert_eq!(found, keys().len());
 }
 
 #[test]
