@@ -25,7 +25,6 @@ use serde_json::json;
 use crate::contact::Addresses;
 use crate::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
-use crate::runtime;
 
 pub use quorum::QuorumSetting;
 pub use tls::{ClientTls, PeerTls, is_provable};
@@ -285,9 +284,9 @@ impl ConfigFile {
         Ok(Ring::founded(&claimants, self.partitions, self.n))
     }
 
-    /// Returns twice the maximum size of a value, but within fixed limits. The lower limit is the result for the default
-    /// of `body_bytes_max`. The upper limit exists because three nodes that cannot reach each other may each accept this
-    /// much, and all of it must later fit into one record.
+    /// Returns twice the maximum size of a value, but within fixed limits. The
+    /// lower limit is the result for the default of `body_bytes_max`. The upper limit exists because three nodes that
+    /// cannot reach each other may each accept this much, and all of it must later fit into one record.
     fn siblings_bytes_default(&self) -> u64 {
         const MIN: u64 = 16 << 20;
         const MAX: u64 = 48 << 20;
@@ -331,8 +330,7 @@ impl ConfigFile {
             };
         }
         core.background_rate_min = self.background_rate_min.unwrap_or(core.background_rate_min);
-        core.background_rate_max =
-            self.background_rate_max.unwrap_or_else(|| background_rate_default(&core, runtime::cores()));
+        core.background_rate_max = self.background_rate_max.unwrap_or(core.background_rate_max);
         core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
         core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
         core.siblings_bytes_max = Some(self.siblings_bytes_max.unwrap_or(self.siblings_bytes_default()));
@@ -341,14 +339,6 @@ impl ConfigFile {
         core.requests_max = self.requests_max.unwrap_or(core.requests_max);
         Ok(core)
     }
-}
-
-/// Background work competes with clients for the processors long before they wait for `background_latency_target`. So a
-/// machine with few cores gets a lower limit than the default in `core`, but none below `background_rate_min`.
-fn background_rate_default(core: &Config, cores: usize) -> u32 {
-    const RATE_PER_CORE: u32 = 1_250;
-    let rate = RATE_PER_CORE.saturating_mul(u32::try_from(cores).unwrap_or(u32::MAX));
-    rate.min(core.background_rate_max).max(core.background_rate_min)
 }
 
 fn parse(text: &str) -> Result<ConfigFile, String> {
@@ -445,20 +435,6 @@ mod tests {
         }
         let again = parse(&written).and_then(Settings::new).expect("valid");
         assert_eq!(format!("{:?}", again.core), format!("{:?}", settings.core));
-    }
-
-    #[test]
-    fn the_default_rate_of_background_work_depends_on_the_cores() {
-        let core_of = |lines: &str| {
-            let text = GOOD.replace("n = 1", &format!("{lines}\nn = 1"));
-            parse(&text).and_then(Settings::new).expect("valid").core
-        };
-        let core = Config::new(NodeId::from_name("n1"), core_of("").ring);
-        let rates = [1, 2, 8, 64].map(|cores| background_rate_default(&core, cores));
-        assert_eq!(rates, [1_250, 2_500, 10_000, 10_000]);
-        assert_eq!(core_of("").background_rate_max, background_rate_default(&core, runtime::cores()));
-        assert_eq!(core_of("background_rate_min = 10000").background_rate_max, 10_000);
-        assert_eq!(core_of("background_rate_max = 50000").background_rate_max, 50_000);
     }
 
     /// Returns the names of the settings in the first TOML example of a page.

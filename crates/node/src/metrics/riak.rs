@@ -163,7 +163,7 @@ pub(crate) fn stats(metrics: &Metrics, report: &Report, cluster: &ClusterReport)
         "riak_core_version": RIAK_VERSION,
         "cartwheel_version": env!("CARGO_PKG_VERSION"),
         "sys_system_architecture": std::env::consts::ARCH,
-        "cpu_nprocs": crate::runtime::cores(),
+        "cpu_nprocs": std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
     });
     if let Value::Object(rest) = rest {
         stats.extend(rest);

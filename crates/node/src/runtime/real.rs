@@ -33,11 +33,6 @@ pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Resul
     stream.peek(buffer).await
 }
 
-/// Counts only the cores that this process may use, so a container's CPU limit applies.
-pub(crate) fn cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
-}
-
 pub(crate) fn start_store(
     opened: OpenedStore,
     partitions: u32,

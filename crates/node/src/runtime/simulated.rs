@@ -54,11 +54,6 @@ async fn work(worker: Worker, mut notifications: watch::Receiver<()>) {
     }
 }
 
-/// The number is fixed, so that a seed gives the same run on every machine.
-pub(crate) const fn cores() -> usize {
-    8
-}
-
 /// Returns a unique random number. It requests each number separately: remembered numbers would pass from one
 /// simulation to the next.
 pub(crate) fn unique() -> u128 {
