@@ -33,7 +33,7 @@ bench-cluster *options:
     bench/cluster.sh {{options}}
 
 # Compare the latency while data moves with that of a cluster at rest (docs/operate/performance.md).
-bench-background seconds="150":
+bench-background seconds="40":
     bench/background.sh {{seconds}}
 
 # Run everything that CI runs for each change.

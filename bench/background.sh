@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: a fourth node joins, loses its disk, and
-# leaves. This takes about a quarter of an hour, and needs 4 GB in TMPDIR. CARTWHEEL names another binary.
+# leaves. This takes about six minutes, and needs 4 GB in TMPDIR. CARTWHEEL names another binary.
 #
 #   bench/background.sh [SECONDS OF EACH MEASUREMENT]
 set -euo pipefail
 cd "$(dirname "$0")/.."
-seconds=${1:-150}
+seconds=${1:-40}
 
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
