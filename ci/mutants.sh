@@ -16,6 +16,8 @@ what=protocol
 case ${1:-} in protocol | claim | again) what=$1; shift ;; esac
 
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$PWD/target}
+# Builds that are not incremental take four times as long. Tests are expected to fail here, so backtraces would only cost time.
+export CARGO_INCREMENTAL=1 RUST_BACKTRACE=0
 work=$CARGO_TARGET_DIR/mutants-of-core
 tree=$work/tree
 rm -rf "$tree"
@@ -76,7 +78,8 @@ unoptimised=--cargo-arg=--config=profile.mutants.package.cartwheel-core.opt-leve
 if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
-  slow=(ring::claim membership:: anti_entropy::tree)
+  # These tests are slow, and are about other code.
+  slow=(ring::claim membership:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised"
 fi
