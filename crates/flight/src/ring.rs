@@ -3,13 +3,16 @@
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Instant;
 
 use crate::recorder::Limits;
 
 /// This limit applies however small the segments are. A node that starts again and again leaves a segment each time.
 const SEGMENTS_MAX: usize = 10_000;
+const FREE_STEP_BYTES: u64 = 4 << 20;
 
 /// Returns the default limit for the size of the recordings in `dir`: one GiB, or a sixteenth of a smaller disk.
 pub fn default_bytes_max(dir: &Path) -> u64 {
@@ -122,13 +125,51 @@ impl Ring {
     }
 
     fn delete(&self, number: u64) -> io::Result<()> {
-        match fs::remove_file(self.dir.join(file_name(number))) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            done => done,
+        let path = self.dir.join(file_name(number));
+        let file = fs::File::options().write(true).open(&path);
+        match fs::remove_file(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            removed => removed?,
         }
+        // After an error, the rest of the space is freed at once, when the file is closed.
+        drop(file.and_then(|file| shrink_if_deleted(&file)));
+        Ok(())
     }
 
     pub fn bytes(&self) -> u64 {
         self.segments.iter().map(|(_, bytes)| bytes).sum()
+    }
+}
+
+/// Frees the space of a file in small steps, because the store's syncs wait while the disk discards blocks. A file that
+/// has another name stays whole.
+fn shrink_if_deleted(file: &fs::File) -> io::Result<()> {
+    let metadata = file.metadata()?;
+    if metadata.nlink() > 0 {
+        return Ok(());
+    }
+    for step in (1..metadata.len().div_ceil(FREE_STEP_BYTES)).rev() {
+        let began = Instant::now();
+        file.set_len(step * FREE_STEP_BYTES)?;
+        thread::sleep(began.elapsed());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deleted_segment_is_shrunk_unless_it_has_another_name() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let bytes = 3 * FREE_STEP_BYTES;
+        let mut ring = Ring::open(dir.path(), Limits { bytes_max: bytes, free_min: 0 }).expect("opened");
+        let files = [(); 2].map(|()| ring.begin(0).expect("a segment"));
+        files.iter().for_each(|file| file.set_len(bytes).expect("a length"));
+        fs::hard_link(dir.path().join(file_name(1)), dir.path().join("kept")).expect("a link");
+
+        (0..2).for_each(|number| ring.delete(number).expect("deleted"));
+        assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [FREE_STEP_BYTES, bytes]);
     }
 }

@@ -17,6 +17,10 @@ use crate::ring::Ring;
 const SEGMENTS: u64 = 16;
 /// A segment is read in one piece.
 const SEGMENT_BYTES_MAX: u64 = 64 << 20;
+/// Without syncs, the operating system would write hundreds of megabytes at once, and the store's syncs would wait for them.
+const SYNC_STEP_BYTES: u64 = 512 << 10;
+/// The writer omits its syncs while more bytes than this wait for it, so that they do not make the recorder drop inputs.
+const QUEUED_BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Debug)]
 pub(crate) struct Writer {
@@ -71,7 +75,12 @@ impl Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.ring.free_space()?;
         self.file.write_all(bytes)?;
+        let steps = self.written / SYNC_STEP_BYTES;
         self.written += bytes.len() as u64;
+        let ends_step = self.written / SYNC_STEP_BYTES > steps;
+        if ends_step && self.gauges.queued.load(Ordering::Relaxed) <= QUEUED_BYTES_MAX {
+            self.file.sync_data()?;
+        }
         self.ring.set_last_size(self.written)?;
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
         Ok(())

@@ -13,6 +13,7 @@ mod error;
 mod files;
 pub mod format_1;
 mod memory;
+mod pacing;
 mod reclaim;
 mod snapshot;
 mod tables;

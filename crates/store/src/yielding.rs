@@ -7,8 +7,6 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
-
 /// Background work offers its core after it has run for this long.
 const TURN: Duration = Duration::from_micros(100);
 
@@ -18,36 +16,16 @@ pub fn yielding<I: IntoIterator>(items: I) -> impl Iterator<Item = I::Item> {
     items.into_iter().inspect(move |_| turns.yield_if_due())
 }
 
-/// Makes merges give way. `lsm-tree` shows each entry of a merge to a filter, and this filter keeps all of them.
-pub struct YieldingMerges;
-
-impl Factory for YieldingMerges {
-    fn name(&self) -> &str {
-        "yielding"
-    }
-
-    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
-        Box::<Turns>::default()
-    }
-}
-
-impl CompactionFilter for Turns {
-    fn filter_item(&mut self, _: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        self.yield_if_due();
-        Ok(Verdict::Keep)
-    }
-}
-
 /// Decides when one piece of work gives way. After it has waited for other threads, it runs at least as long before it
 /// gives way again. On a machine that is always busy, it therefore takes at most twice as long as it would otherwise.
-#[derive(Default)]
-struct Turns {
+#[derive(Clone, Default)]
+pub struct Turns {
     /// The end of the present turn. `None`: the work has not begun.
     ends_at: Option<Instant>,
 }
 
 impl Turns {
-    fn yield_if_due(&mut self) {
+    pub fn yield_if_due(&mut self) {
         self.step(Instant::now(), || {
             thread::yield_now();
             Instant::now()

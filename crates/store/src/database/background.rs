@@ -16,9 +16,10 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use lsm_tree::compaction::Leveled;
-use lsm_tree::{AbstractTree, Slice, Tree};
+use lsm_tree::{AbstractTree, Slice, Table, Tree};
 
 use super::memory::Generation;
+use super::pacing::ReplacedTables;
 use super::tables::{DROP_OLD_VERSIONS, TableSpan, Tables, add_tables, current};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
@@ -462,17 +463,22 @@ impl DatabaseState {
         merge: impl FnOnce(&Tree) -> lsm_tree::Result<()>,
     ) -> Result<(), EngineError> {
         let tree = &self.trees[keyspace as usize];
-        let (version, first) = (tree.current_version().id(), tree.next_table_id());
+        let (before, first) = (tree.current_version(), tree.next_table_id());
         if let Err(error) = merge(tree) {
             let tables = first..tree.next_table_id();
             lock(&self.tasks.leftovers).push(LeftoverTables { keyspace, tables });
             return Err(error.into());
         }
-        if tree.current_version().id() != version {
+        if tree.current_version().id() != before.id() {
+            let kept: BTreeSet<u64> = tree.current_version().iter_tables().map(Table::id).collect();
+            let replaced = before.iter_tables().filter(|table| !kept.contains(&table.id()));
+            let replaced = ReplacedTables::open(replaced.map(|table| table.path.as_path()));
+            drop(before);
             self.publish_tables(|_| ());
             self.update_merge_bytes();
             // The writer may wait for this merge.
             self.tasks.change(|_| ());
+            replaced.free();
         }
         Ok(())
     }

@@ -19,8 +19,8 @@ use lsm_tree::{
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
+use super::pacing::{PacedMerges, Pacer};
 use crate::file_system::sync_directory;
-use crate::yielding::{YieldingMerges, yielding};
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
@@ -64,12 +64,16 @@ impl Caches {
 
     /// Creates an empty tree, or opens an existing one without a check.
     pub fn create(&self, path: &Path) -> Result<Tree, EngineError> {
-        let config =
-            config(path).use_cache(self.cache.clone()).use_descriptor_table(Some(self.files.clone()));
-        match config.open()? {
-            AnyTree::Standard(tree) => Ok(tree),
-            AnyTree::Blob(_) => Err(EngineError::damaged(path, "it has values in files of their own")),
-        }
+        let merges = Arc::new(PacedMerges::default());
+        let config = config(path)
+            .use_cache(self.cache.clone())
+            .use_descriptor_table(Some(self.files.clone()))
+            .with_compaction_filter_factory(Some(merges.clone()));
+        let AnyTree::Standard(tree) = config.open()? else {
+            return Err(EngineError::damaged(path, "it has values in files of their own"));
+        };
+        merges.0.get_or_init(|| Pacer::new(&tree));
+        Ok(tree)
     }
 }
 
@@ -85,7 +89,6 @@ fn config(path: &Path) -> Config {
             CompressionType::Lz4,
         ]))
         .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
-        .with_compaction_filter_factory(Some(Arc::new(YieldingMerges)))
 }
 
 /// Returns the path of the file that names the current list of tables, and the number of that list.
@@ -235,8 +238,8 @@ pub fn add_tables(
     span: TableSpan,
     entries: impl Iterator<Item = Result<(Slice, u64, Option<Slice>), EngineError>>,
 ) -> Result<(), EngineError> {
-    let mut failure = None;
-    let mut values = yielding(entries)
+    let (mut pacer, mut failure) = (Pacer::new(tree), None);
+    let mut values = entries
         .map(|entry| {
             let (key, sequence, value) = entry.map_err(|error| {
                 failure = Some(error);
@@ -244,6 +247,7 @@ pub fn add_tables(
             })?;
             let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
             let value = value.unwrap_or_else(Slice::empty);
+            pacer.before_entry(key.len() + value.len())?;
             Ok(InternalValue::from_components(key, value, sequence, kind))
         })
         .peekable();

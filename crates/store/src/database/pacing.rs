@@ -1,0 +1,187 @@
+//! Divides the disk work of flushes and merges into small steps, so that the syncs of the journal get their turn in between.
+//!
+//! `lsm-tree` syncs a table once, at its end, and deletes replaced tables all at once. A sync of the journal would then wait
+//! until the disk has written or discarded dozens of megabytes, which takes hundreds of milliseconds.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
+use lsm_tree::{SequenceNumberCounter, Tree};
+
+use crate::yielding::Turns;
+
+const SYNC_STEP_BYTES: usize = 512 << 10;
+/// A flush and a merge take the numbers of their tables from one counter, so an unfinished table is among the newest few.
+const NEWEST_TABLES: u64 = 8;
+const FREE_STEP_BYTES: u64 = 4 << 20;
+/// Each of these tables takes a file descriptor.
+const REPLACED_TABLES_MAX: usize = 64;
+/// The maximum time that a merge waits until readers have released the tables that it has replaced.
+const READERS_WAIT: Duration = Duration::from_millis(100);
+
+/// Paces one flush or merge: it syncs the unfinished tables in small steps, and offers the core to other threads.
+#[derive(Clone)]
+pub struct Pacer {
+    folder: PathBuf,
+    next_table: SequenceNumberCounter,
+    /// The length of each of the newest tables at its last sync.
+    synced: BTreeMap<u64, u64>,
+    unsynced_bytes: usize,
+    turns: Turns,
+}
+
+impl Pacer {
+    pub fn new(tree: &Tree) -> Self {
+        Self {
+            folder: tree.config.path.join("tables"),
+            next_table: tree.table_id_counter.clone(),
+            synced: BTreeMap::new(),
+            unsynced_bytes: 0,
+            turns: Turns::default(),
+        }
+    }
+
+    /// The flush or merge must fail after an error: the sync at the end of the table may not report it again.
+    pub fn before_entry(&mut self, bytes: usize) -> io::Result<()> {
+        self.turns.yield_if_due();
+        self.unsynced_bytes += bytes;
+        if self.unsynced_bytes < SYNC_STEP_BYTES {
+            return Ok(());
+        }
+        self.unsynced_bytes = 0;
+        let next = self.next_table.get();
+        let newest = next.saturating_sub(NEWEST_TABLES)..next;
+        self.synced.retain(|table, _| newest.contains(table));
+        for table in newest {
+            let path = self.folder.join(table.to_string());
+            // A merge may have deleted the table already.
+            let Ok(length) = fs::metadata(&path).map(|file| file.len()) else { continue };
+            if self.synced.insert(table, length) != Some(length)
+                && let Ok(file) = File::open(path)
+            {
+                file.sync_data()?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// `lsm-tree` shows each entry of a merge to a filter. This filter keeps all of them.
+impl CompactionFilter for Pacer {
+    fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        self.before_entry(item.key().len() + item.value()?.len())?;
+        Ok(Verdict::Keep)
+    }
+}
+
+/// Gives each merge of one tree a [`Pacer`]. A tree needs this to be opened, so the pacer is set afterwards.
+#[derive(Default)]
+pub struct PacedMerges(pub OnceLock<Pacer>);
+
+impl Factory for PacedMerges {
+    fn name(&self) -> &str {
+        "pacing"
+    }
+
+    fn make_filter(&self, _: &Context) -> Box<dyn CompactionFilter> {
+        Box::new(self.0.get().expect("the tree is open").clone())
+    }
+}
+
+/// Keeps replaced tables open. When `lsm-tree` deletes them, they therefore lose only their names, and keep their space.
+pub struct ReplacedTables(Vec<File>);
+
+impl ReplacedTables {
+    pub fn open<'a>(paths: impl Iterator<Item = &'a Path>) -> Self {
+        let files = paths.filter_map(|path| File::options().write(true).open(path).ok());
+        let large = files.filter(|file| file.metadata().is_ok_and(|file| file.len() > FREE_STEP_BYTES));
+        Self(large.take(REPLACED_TABLES_MAX).collect())
+    }
+
+    /// Frees the space in small steps. After an error, the rest of that table is freed at once, when its file is closed.
+    pub fn free(self) {
+        let deadline = Instant::now() + READERS_WAIT;
+        for file in self.0 {
+            drop(shrink_if_deleted(&file, deadline));
+        }
+    }
+}
+
+/// A file that still has a name at `deadline` stays whole, because a reader needs it, or another directory shares it.
+fn shrink_if_deleted(file: &File, deadline: Instant) -> io::Result<()> {
+    while file.metadata()?.nlink() > 0 {
+        if Instant::now() >= deadline {
+            return Ok(());
+        }
+        thread::sleep(Duration::from_millis(1));
+    }
+    for step in (0..file.metadata()?.len().div_ceil(FREE_STEP_BYTES)).rev() {
+        let began = Instant::now();
+        file.set_len(step * FREE_STEP_BYTES)?;
+        thread::sleep(began.elapsed());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use lsm_tree::{AbstractTree, Slice};
+
+    use super::*;
+    use crate::database::tables::{Caches, DROP_OLD_VERSIONS, TableSpan, add_tables};
+
+    #[test]
+    fn only_tables_without_a_name_are_shrunk() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let bytes = 2 * FREE_STEP_BYTES + 1;
+        let paths = ["deleted", "read", "shared"].map(|name| dir.path().join(name));
+        let files = paths.each_ref().map(|path| File::create(path).expect("a file"));
+        files.iter().for_each(|file| file.set_len(bytes).expect("a length"));
+        fs::hard_link(&paths[2], dir.path().join("link")).expect("a link");
+
+        let replaced = ReplacedTables::open(paths.iter().map(PathBuf::as_path));
+        [&paths[0], &paths[2]].into_iter().for_each(|path| fs::remove_file(path).expect("deleted"));
+        replaced.free();
+        assert_eq!(files.map(|file| file.metadata().expect("a length").len()), [0, bytes, bytes]);
+    }
+
+    /// Adds a table that is being written. It is `/dev/null`, which refuses syncs, so each sync shows as an error.
+    fn add_unfinished_table(tree: &Tree) {
+        let path = Pacer::new(tree).folder.join(tree.table_id_counter.next().to_string());
+        std::os::unix::fs::symlink("/dev/null", path).expect("a link");
+    }
+
+    #[test]
+    fn a_new_table_is_synced_after_a_step_and_not_again_unless_it_grows() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let tree = Caches::default().create(dir.path()).expect("a tree");
+        let mut pacer = Pacer::new(&tree);
+        let _deleted = tree.table_id_counter.next();
+        add_unfinished_table(&tree);
+
+        assert!(pacer.before_entry(SYNC_STEP_BYTES - 1).is_ok());
+        assert!(pacer.before_entry(1).is_err());
+        assert!(pacer.before_entry(SYNC_STEP_BYTES).is_ok());
+    }
+
+    #[test]
+    fn flushes_and_merges_fail_if_one_of_their_syncs_fails() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let tree = Caches::default().create(dir.path()).expect("a tree");
+        let flush = |sequence| {
+            let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
+            add_tables(&tree, TableSpan::Any, std::iter::once(Ok(entry)))
+        };
+        assert!(flush(1).is_ok() && flush(2).is_ok());
+        add_unfinished_table(&tree);
+
+        assert!(flush(3).is_err());
+        assert!(tree.major_compact(u64::MAX, DROP_OLD_VERSIONS).is_err());
+    }
+}
