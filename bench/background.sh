@@ -19,11 +19,18 @@ bench() {
     { cat "$dir/bench.log" >&2; exit 1; }
 }
 
+# Prints the processor time so far, and the part of it that the host of a virtual machine has given to others.
+ticks() { awk '$1 == "cpu" { print $2 + $3 + $4 + $5 + $6 + $7 + $8 + $9, $9 }' /proc/stat; }
+
 measure() { # measure PHASE
   echo "measuring: $1" >&2
+  local before
+  before=$(ticks)
   bench --no-load --duration "${seconds}s" |
     awk -v phase="$1" '$1 == "read" { read = $7 } $1 == "update" { print read, $7, phase }' | tee -a "$dir/results" |
     awk '{ printf "  reads %.1f ms, updates %.1f ms\n", $1, $2 }' >&2
+  echo "$before $(ticks)" | awk '{ stolen = 100 * ($4 - $2) / ($3 - $1) }
+    stolen >= 3 { printf "  WARNING: the host took %d %% of the processor time away; repeat the run\n", stolen }' >&2
 }
 
 measure_transfer() { # measure_transfer PHASE

@@ -26,11 +26,14 @@
 //! distinguish a peer's hint from a client's write, and background work must not throttle itself when there are no
 //! client requests. The latencies include the network, so the target must be longer than a round trip.
 //!
+//! Below that limit, work also [pauses](pause) between its steps while the node serves foreground requests.
+//!
 //! The loop needs no timer. When the next access is measured, or the next background work asks for admission, the loop
 //! first takes all decisions that are due, each as of its own time.
 
 mod controller;
 mod latencies;
+mod pause;
 mod token_bucket;
 
 use core::time::Duration;
@@ -43,6 +46,7 @@ use self::latencies::Latencies;
 use self::token_bucket::TokenBucket;
 
 pub(crate) use self::controller::{LatencySummary, Limits};
+pub(crate) use self::pause::LastStep;
 
 const DECISIONS_PER_WINDOW: u32 = 60;
 /// A record counts once more for every full multiple of this size.
@@ -68,6 +72,8 @@ struct Control {
     bucket: TokenBucket,
     next_decision: Instant,
     was_throttled: bool,
+    pause_factor: u32,
+    last_request: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,7 +103,8 @@ impl Background {
     pub fn new(config: &Config) -> Self {
         Self(config.background_latency_target.map(|target| {
             let (floor, ceiling) = (config.background_rate_min, config.background_rate_max);
-            Control::new(Limits { target, floor, ceiling }, config.background_window)
+            let control = Control::new(Limits { target, floor, ceiling }, config.background_window);
+            Control { pause_factor: config.background_pause_factor, ..control }
         }))
     }
 
@@ -120,6 +127,28 @@ impl Background {
         let Some(control) = &mut self.0 else { return Admission { records: most.max(1), at: now } };
         control.advance(now);
         control.bucket.take(now, control.rate, least, most)
+    }
+
+    /// Admits the step after `last` with at most `most` records, and makes it the last one. The work pauses first if a
+    /// foreground request has arrived during the last step or the wait before it.
+    pub fn admit_step(&mut self, now: Instant, most: u32, last: &mut Option<LastStep>) -> Admission {
+        let mut admission = self.admit(now, 1, most);
+        if let (Some(control), Some(last)) = (&self.0, *last)
+            && control.last_request.is_some_and(|at| at >= last.admitted)
+        {
+            // Pauses never push the work below the lowest rate.
+            let period_max = Duration::from_secs(admission.records.into()) / control.limits.floor;
+            admission.at = admission.at.max(now + last.pause(now, control.pause_factor, period_max));
+        }
+        *last = Some(LastStep { admitted: now, began: admission.at });
+        admission
+    }
+
+    /// Records that a request has arrived for which a client probably waits.
+    pub fn note_request(&mut self, now: Instant) {
+        if let Some(control) = &mut self.0 {
+            control.last_request = Some(now);
+        }
     }
 
     /// Charges work that was not admitted before. Other background work waits until the bucket has filled up again.
@@ -158,6 +187,8 @@ impl Control {
             bucket: TokenBucket::full(limits.ceiling),
             next_decision: Instant::default(),
             was_throttled: false,
+            pause_factor: 0,
+            last_request: None,
         }
     }
 
@@ -271,6 +302,22 @@ mod tests {
         }
         late.charge(Instant(69_000 * MS), 0);
         assert_eq!(late.status(), timely.status());
+    }
+
+    #[test]
+    fn steps_pause_only_while_requests_arrive() {
+        let mut background = background();
+        background.0.as_mut().unwrap().pause_factor = 3;
+        let mut last = None;
+        let mut next_step_ms = |now_ms: u64, request_ms: Option<u64>| {
+            request_ms.into_iter().for_each(|ms| background.note_request(Instant(ms * MS)));
+            background.admit_step(Instant(now_ms * MS), 64, &mut last).at.0 / MS
+        };
+        assert_eq!(next_step_ms(10, Some(9)), 10, "the first step does not wait");
+        assert_eq!(next_step_ms(12, Some(11)), 18);
+        assert_eq!(next_step_ms(19, Some(13)), 22, "the pause does not count as work");
+        assert_eq!(next_step_ms(30, None), 30);
+        assert_eq!(next_step_ms(660, Some(40)), 670, "64 records take 640 ms at the lowest rate");
     }
 
     #[test]

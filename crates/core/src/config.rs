@@ -92,6 +92,9 @@ pub struct Config {
     pub background_rate_min: u32,
     /// The rate of background work when it is not throttled, in records per second.
     pub background_rate_max: u32,
+    /// While the node serves requests, background work pauses after each step for this many times as long as the step took,
+    /// but at most for 50 ms. There are no pauses without a latency target.
+    pub background_pause_factor: u32,
     /// The maximum number of entries in a version's past. The past is pruned when the version is written. Each restart of
     /// a home can add an entry. If a home was down for longer than the past reaches back, its copy can bring deleted
     /// values back. The paper suggests 10, but its entries are not bound to the starts of nodes.
@@ -144,6 +147,7 @@ impl Config {
             background_window: Duration::from_secs(60),
             background_rate_min: 100,
             background_rate_max: 10_000,
+            background_pause_factor: 3,
             past_entries_max: 256,
             requests_max: 10_000,
             storage_inflight_max: 50_000,

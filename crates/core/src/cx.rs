@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
 
-use crate::background::{Admission, Background, ThrottleChange, surcharge};
+use crate::background::{Admission, Background, LastStep, ThrottleChange, surcharge};
 use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
 use crate::config::{Boot, Config};
 use crate::deadlines::{Deadlines, Timer};
@@ -377,6 +377,11 @@ impl Cx<'_> {
         may
     }
 
+    /// Records that a request has arrived for which a client probably waits.
+    pub fn foreground_request(&mut self) {
+        self.env.background.note_request(self.now.monotonic);
+    }
+
     /// Records that a replica has replied to a foreground request that was sent at `sent_at`.
     pub fn foreground_access(&mut self, sent_at: Instant) {
         let now = self.time();
@@ -402,16 +407,14 @@ impl Cx<'_> {
     /// Admits background work that counts for `cost` records and cannot be divided. The function returns the time at
     /// which it may start, which can be now. The caller does not ask again.
     pub fn background(&mut self, cost: u32) -> Instant {
-        self.admit_background(cost, cost).at
+        let admission = self.env.background.admit(self.now.monotonic, cost, cost);
+        self.report_throttle_change();
+        admission.at
     }
 
-    /// Admits background work on at least one and at most `most` records, now or later. The caller does not ask again.
-    pub fn background_batch(&mut self, most: u32) -> Admission {
-        self.admit_background(1, most)
-    }
-
-    fn admit_background(&mut self, least: u32, most: u32) -> Admission {
-        let admission = self.env.background.admit(self.now.monotonic, least, most);
+    /// Admits the step after `last`, with at least one and at most `most` records, now or later. The caller does not ask again.
+    pub fn background_step(&mut self, most: u32, last: &mut Option<LastStep>) -> Admission {
+        let admission = self.env.background.admit_step(self.now.monotonic, most, last);
         self.report_throttle_change();
         admission
     }

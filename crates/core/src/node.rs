@@ -104,7 +104,10 @@ impl Node {
         }
         let cx = &mut Cx { now, env: &mut self.env, out };
         match input {
-            Input::Client(request) => self.machines.on_client(cx, request),
+            Input::Client(request) => {
+                cx.foreground_request();
+                self.machines.on_client(cx, request);
+            }
             Input::Admin(request) => self.machines.on_admin(cx, request),
             Input::Peer { from, message } => self.machines.on_peer(cx, from, message),
             Input::Storage(completion) => self.machines.on_storage(cx, completion),

@@ -69,6 +69,7 @@ pub struct ConfigFile {
     pub background_window_ms: Option<u64>,
     pub background_rate_min: Option<u32>,
     pub background_rate_max: Option<u32>,
+    pub background_pause_factor: Option<u32>,
     pub past_entries_max: Option<u32>,
     pub suspect_after: Option<u32>,
     pub requests_max: Option<u32>,
@@ -228,6 +229,7 @@ impl Settings {
             background_window_ms: ms(core.background_window),
             background_rate_min: Some(core.background_rate_min),
             background_rate_max: Some(core.background_rate_max),
+            background_pause_factor: Some(core.background_pause_factor),
             past_entries_max: Some(core.past_entries_max),
             suspect_after: Some(core.suspect_after),
             requests_max: Some(core.requests_max),
@@ -331,6 +333,7 @@ impl ConfigFile {
         }
         core.background_rate_min = self.background_rate_min.unwrap_or(core.background_rate_min);
         core.background_rate_max = self.background_rate_max.unwrap_or(core.background_rate_max);
+        core.background_pause_factor = self.background_pause_factor.unwrap_or(core.background_pause_factor);
         core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
         core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
         core.siblings_bytes_max = Some(self.siblings_bytes_max.unwrap_or(self.siblings_bytes_default()));

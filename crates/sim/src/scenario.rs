@@ -198,6 +198,9 @@ pub struct ClusterSpec {
     /// The maximum rate of background work, in records per second.
     #[serde(default = "count::<10_000>")]
     pub background_rate_max: u32,
+    /// While a node serves requests, background work pauses after each step for this many times as long as the step took.
+    #[serde(default, skip_serializing_if = "equals::<0>")]
+    pub background_pause_factor: u32,
     /// If `true`, homes compare their partitions with each other.
     #[serde(default = "enabled", skip_serializing_if = "Clone::clone")]
     pub anti_entropy: bool,

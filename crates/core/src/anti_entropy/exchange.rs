@@ -27,7 +27,7 @@ use alloc::vec::Vec;
 
 use super::schedule::{Purpose, Schedule};
 use super::tree::{Leaf, TreeHash, TreeNode};
-use crate::background::Admission;
+use crate::background::{Admission, LastStep};
 use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -87,6 +87,7 @@ struct Exchange {
     repairs: Repairs,
     /// The next step and its number of items, if it has to wait for the background budget.
     throttled: Option<(Step, usize)>,
+    last_step: Option<LastStep>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -170,6 +171,7 @@ impl Exchanges {
             last_list: (0, 0),
             repairs: Repairs::default(),
             throttled: None,
+            last_step: None,
         });
         self.start_step(cx, Step::Compare);
     }
@@ -319,7 +321,8 @@ impl Exchanges {
         if batch_max == 0 {
             return self.finish(cx);
         }
-        let Admission { records, at } = cx.background_batch(u32::try_from(batch_max).unwrap_or(u32::MAX));
+        let batch_max = u32::try_from(batch_max).unwrap_or(u32::MAX);
+        let Admission { records, at } = cx.background_step(batch_max, &mut exchange.last_step);
         if at <= cx.time() {
             return self.run_step(cx, step, records as usize);
         }

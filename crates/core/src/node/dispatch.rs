@@ -310,6 +310,10 @@ impl Machines {
     }
 
     fn on_replica(&mut self, cx: &mut Cx, from: NodeId, message: ReplicaMessage) {
+        // Exchanges send `Read`, and handoff sends `Confirm`. A write of a client looks like that of a hint or a repair.
+        if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
+            cx.foreground_request();
+        }
         let is_ready = self.gossip.is_ready();
         match message {
             // This node may not know yet whether its disk is an old copy. Until then, its data must not count as a vote,

@@ -17,7 +17,7 @@ mod tests;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use crate::background::Admission;
+use crate::background::{Admission, LastStep};
 use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -69,6 +69,7 @@ struct Pass {
     next: Option<Key>,
     /// The next page waits for the background budget, which has admitted this number of records.
     throttled: Option<u32>,
+    last_step: Option<LastStep>,
 }
 
 #[derive(Debug)]
@@ -159,6 +160,7 @@ impl Handoff {
             is_incomplete: false,
             next: None,
             throttled: None,
+            last_step: None,
         });
         self.request_page(cx, None);
     }
@@ -172,15 +174,15 @@ impl Handoff {
     }
 
     fn request_page(&mut self, cx: &mut Cx, after: Option<Key>) {
-        let Admission { records: limit, at } = cx.background_batch(cx.env.config.handoff_batch_max);
+        let Some(pass) = &mut self.pass else { return };
+        let Admission { records: limit, at } =
+            cx.background_step(cx.env.config.handoff_batch_max, &mut pass.last_step);
         if at <= cx.time() {
             return self.scan(cx, after, limit);
         }
-        if let Some(pass) = &mut self.pass {
-            pass.throttled = Some(limit);
-            pass.next = after;
-            cx.rearm(&mut self.timer, at, Timer::Handoff);
-        }
+        pass.throttled = Some(limit);
+        pass.next = after;
+        cx.rearm(&mut self.timer, at, Timer::Handoff);
     }
 
     fn scan(&mut self, cx: &mut Cx, after: Option<Key>, limit: u32) {
@@ -281,12 +283,13 @@ impl Handoff {
 
     /// `is_gone` is false if the record may still be here.
     pub fn finish_deletion(&mut self, cx: &mut Cx, is_gone: bool) {
-        if let Some(pass) = &mut self.pass {
-            // The deletion may belong to an abandoned pass. The current pass has then never counted it.
-            pass.deletions_in_flight = pass.deletions_in_flight.saturating_sub(1);
-            pass.is_incomplete |= !is_gone;
+        let Some(pass) = &mut self.pass else { return };
+        pass.is_incomplete |= !is_gone;
+        // The deletion may belong to an abandoned pass. It must not end the current one while that waits for its next page.
+        if pass.deletions_in_flight > 0 {
+            pass.deletions_in_flight -= 1;
+            self.finish_page_if_done(cx);
         }
-        self.finish_page_if_done(cx);
     }
 
     fn finish_page_if_done(&mut self, cx: &mut Cx) {

@@ -140,6 +140,7 @@ impl ConfigFile {
             ("background_window_ms", self.background_window_ms, TIME_MS),
             ("background_rate_min", count(self.background_rate_min), 1..=RATE_LIMIT),
             ("background_rate_max", count(self.background_rate_max), 1..=RATE_LIMIT),
+            ("background_pause_factor", count(self.background_pause_factor), 0..=100),
             ("past_entries_max", count(self.past_entries_max), 1..=PAST_ENTRIES_LIMIT),
         ] {
             if let Some(value) = value.filter(|value| !allowed.contains(value)) {

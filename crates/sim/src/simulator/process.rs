@@ -213,6 +213,7 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
         background_window: cluster.background_window.duration(),
         background_rate_min: cluster.background_rate_min,
         background_rate_max: cluster.background_rate_max,
+        background_pause_factor: cluster.background_pause_factor,
         healing: RepairMechanisms {
             anti_entropy: cluster.anti_entropy,
             read_repair: cluster.read_repair,

@@ -42,6 +42,7 @@ schema! {
         /// The repair mechanisms that are turned off, with one bit for each.
         not_healing: uint32 = 35,
         digest_reply_bytes_min: optional uint64 = 36,
+        background_pause_factor: uint32 = 37,
     }
 
     message NodeShare { node: fixed64 = 1, share: Option<Share> = 2 }

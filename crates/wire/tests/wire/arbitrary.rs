@@ -623,6 +623,7 @@ fn config(g: &mut Gen) -> Config {
         background_window: span(g),
         background_rate_min: any(g),
         background_rate_max: any(g),
+        background_pause_factor: any(g),
         past_entries_max: any(g),
         requests_max: any(g),
         storage_inflight_max: any(g),

@@ -301,6 +301,34 @@ fn a_page_waits_until_the_background_budget_is_refilled() {
 }
 
 #[test]
+fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_requests() {
+    let mut node = TestNode::new();
+    let mut handoff = Handoff::default();
+    let (partition, records) = foreign_records(&node, 1);
+    let first = records[0].0.clone();
+    node.run(|cx| handoff.schedule_check(cx, partition));
+    begin_pass(&mut node, &mut handoff, partition);
+    node.advance(Duration::from_millis(2));
+    node.run(|cx| cx.foreground_request());
+    receive_page(&mut node, &mut handoff, partition, &[], Some(first.clone()));
+    assert_eq!((take_scan(&mut node, partition), node.next_timer()), (None, Some(Duration::from_millis(6))));
+    assert_eq!(begin_pass(&mut node, &mut handoff, partition).0, Some(first));
+}
+
+#[test]
+fn a_late_deletion_does_not_end_a_pass_that_waits_for_its_page() {
+    let mut node = TestNode::new();
+    let mut handoff = Handoff::default();
+    let (partition, _) = foreign_records(&node, 1);
+    node.run(|cx| handoff.schedule_check(cx, partition));
+    begin_pass(&mut node, &mut handoff, partition);
+    node.run(|cx| handoff.finish_deletion(cx, true));
+    assert!(!handoff.is_idle());
+    receive_page(&mut node, &mut handoff, partition, &[], None);
+    assert!(handoff.is_idle());
+}
+
+#[test]
 fn large_records_use_up_the_background_budget() {
     let mut node = TestNode::new();
     let mut handoff = Handoff::default();

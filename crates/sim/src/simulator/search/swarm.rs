@@ -84,6 +84,7 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.cluster.digest_reply_bytes_min = pick(stream, &[usual, usual, usual, usual, 0, 50]);
     listings::draw(stream, &mut scenario);
     scenario.nemesis.get_or_insert_default().kill = pick(stream, &[0, 0, 1, 3]);
+    scenario.cluster.background_pause_factor = pick(stream, &[0, 0, 3]);
     scenario
 }
 

@@ -485,7 +485,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 
 fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
-    let settings: [&dyn Fn(&mut Scenario); 18] = [
+    let settings: [&dyn Fn(&mut Scenario); 19] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
@@ -505,6 +505,7 @@ fn reset_settings(search: &mut Search<'_>) {
         &|scenario| scenario.cluster.hint_bytes_max = usual.hint_bytes_max,
         &|scenario| scenario.cluster.siblings_bytes_max = usual.siblings_bytes_max,
         &|scenario| scenario.cluster.digest_reply_bytes_min = usual.digest_reply_bytes_min,
+        &|scenario| scenario.cluster.background_pause_factor = usual.background_pause_factor,
         &|scenario| scenario.cluster.swim_interval = usual.swim_interval,
         &|scenario| scenario.cluster.gossip_interval = usual.gossip_interval,
         &|scenario| scenario.cluster.reap_after = usual.reap_after,
