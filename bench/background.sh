@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Compares the 99.9th percentile of the latency on a cluster at rest with that while data moves: a fourth node joins, loses its disk, and
-# leaves. This takes about six minutes, and needs 4 GB in TMPDIR. CARTWHEEL names another binary.
+# leaves. This takes about eight minutes, and needs 8 GB in TMPDIR. CARTWHEEL names another binary.
 #
 #   bench/background.sh [SECONDS OF EACH MEASUREMENT]
 set -euo pipefail
