@@ -163,23 +163,25 @@ impl Engine {
         yielding(keys).map(|key| Ok(name(self.read(key)?.unwrap_or_default()))).collect()
     }
 
-    /// Returns the partitions that have any records, in order. Each one takes a single seek.
+    /// Returns the partitions that have any records, in order.
     pub fn occupied(&self) -> Result<Vec<Partition>, StorageError> {
         let partitions = self.trees.get().ok_or(StorageError::Failed)?.partitions;
-        let snapshot = self.db.snapshot();
-        let (mut occupied, mut next) = (Vec::new(), Partition(0));
-        while next.0 < partitions {
-            let (from, _) = self.disk_range(next)?;
-            let Some(entry) = snapshot.range(Keyspace::Records, (from, Bound::Unbounded)).next() else {
-                break;
-            };
-            let (disk_key, _) = entry.map_err(|error| self.read_failed(&error))?;
-            // The record is not decoded, so a damaged one counts too.
-            let partition = token_of(&disk_key).partition(partitions).max(next);
-            occupied.push(partition);
-            next = Partition(partition.0 + 1);
+        let mut occupied = Vec::new();
+        for partition in yielding(0..partitions).map(Partition) {
+            occupied.extend(self.is_occupied(partition)?.then_some(partition));
         }
         Ok(occupied)
+    }
+
+    /// A complete hash tree gives the answer without a read. A seek in a partition that was handed off reads all of its
+    /// deleted records, until merges have dropped them. A tree leaves out only records that are damaged or have no
+    /// versions, and these contain nothing that the node could hand off.
+    fn is_occupied(&self, partition: Partition) -> Result<bool, StorageError> {
+        if let Ok(root) = self.tree_hashes(partition, &[TreeNode::ROOT]) {
+            return Ok(root != [TreeHash::default()]);
+        }
+        let first = self.db.snapshot().range(Keyspace::Records, self.disk_range(partition)?).next();
+        Ok(first.transpose().map_err(|error| self.read_failed(&error))?.is_some())
     }
 
     /// Reads the whole store, and returns the statistics of each partition in order.

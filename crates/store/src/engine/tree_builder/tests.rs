@@ -53,6 +53,22 @@ quickcheck! {
         assert!(!TreeBuilder::default().step(engine, usize::MAX).expect("readable"));
         built_in_background == hashes(engine)
     }
+
+    fn the_same_partitions_are_occupied_before_and_after_their_trees_are_built(commits: Vec<Commit>, steps: u8) -> bool {
+        let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
+        let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+        let (engine, commits) = (&opened.engine, &commits[..commits.len().min(8)]);
+        engine.create_trees(PARTITIONS);
+        let mut builder = TreeBuilder::default();
+        builder.step(engine, (steps % 12).into()).expect("readable");
+        commit_all(engine, commits, |_| ());
+        let stored: Vec<_> = (0..16).map(key).filter(|key| engine.read(key) != Ok(None)).collect();
+        let has_records = |partition: &Partition| stored.iter().any(|key| key.token().partition(PARTITIONS) == *partition);
+        let expected = Ok((0..PARTITIONS).map(Partition).filter(has_records).collect());
+        let before = engine.occupied();
+        while builder.step(engine, 1).expect("readable") {}
+        before == expected && engine.occupied() == expected
+    }
 }
 
 /// The commit becomes visible after the snapshot was taken, and before the builder goes on.
