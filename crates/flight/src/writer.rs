@@ -80,6 +80,7 @@ impl Writer {
         let ends_step = self.written / SYNC_STEP_BYTES > steps;
         if ends_step && self.gauges.queued.load(Ordering::Relaxed) <= QUEUED_BYTES_MAX {
             self.file.sync_data()?;
+            drop_from_page_cache(&self.file, self.written - self.written % SYNC_STEP_BYTES);
         }
         self.ring.set_last_size(self.written)?;
         self.gauges.bytes.store(self.ring.bytes(), Ordering::Relaxed);
@@ -119,3 +120,13 @@ impl Writer {
         }
     }
 }
+
+/// The node never reads its recordings, so their pages would only push the store's tables out of the page cache. This is
+/// advice to the operating system, and nothing depends on its success.
+#[cfg(target_os = "linux")]
+fn drop_from_page_cache(file: &File, bytes: u64) {
+    let _result = rustix::fs::fadvise(file, 0, std::num::NonZero::new(bytes), rustix::fs::Advice::DontNeed);
+}
+
+#[cfg(not(target_os = "linux"))]
+fn drop_from_page_cache(_: &File, _: u64) {}
