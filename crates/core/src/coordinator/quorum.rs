@@ -458,6 +458,7 @@ mod tests {
         assert!(tally.is_met());
         assert_eq!(tally.by(), [1, 2, 3, 4, 5].map(NodeId));
         assert_eq!(tally.needs(), needs(2, 1));
+        assert!(tally.is_joint() && !Tally::new(needs(2, 1)).is_joint());
     }
 
     #[test]

@@ -1,3 +1,5 @@
+use core::time::Duration;
+
 use super::*;
 use crate::id::{RequestId, StoreId};
 use crate::replica::test_node::TestNode;
@@ -77,6 +79,22 @@ fn an_empty_home_lists_few_leaves_until_it_knows_how_many_keys_the_peer_has() {
         answer_list(&mut node, &mut exchanges, leaves, leaves_listed * keys_per_leaf);
     }
     assert!(exchanges.is_idle());
+}
+
+#[test]
+fn an_exchange_pauses_three_times_as_long_as_its_last_step_took_while_clients_send_requests() {
+    let mut node = TestNode::new();
+    let mut exchanges = Exchanges::default();
+    node.run(|cx| exchanges.on_ring_changed(cx));
+    node.run(|cx| exchanges.on_timer(cx));
+    let leaves = next_list(&mut node, &mut exchanges);
+    node.advance(Duration::from_millis(2));
+    node.run(|cx| cx.foreground_request());
+    answer_list(&mut node, &mut exchanges, leaves, 0);
+    assert_eq!((node.take_storage_ops(), node.next_timer()), (Vec::new(), Some(Duration::from_millis(6))));
+    assert_eq!(node.take_timer(), Timer::AntiEntropy);
+    node.run(|cx| exchanges.on_timer(cx));
+    assert!(matches!(node.take_storage_ops()[..], [StorageOp::LeafKeys { .. }]));
 }
 
 fn read_op((_, message): &(NodeId, Message)) -> Option<OpId> {

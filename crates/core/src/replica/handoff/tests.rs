@@ -2,6 +2,7 @@ use alloc::vec;
 use core::time::Duration;
 
 use super::*;
+use crate::membership::MemberStatus;
 use crate::replica::test_node::{ME, TestNode, data, state};
 use crate::ring::Phase;
 use crate::storage::Ticket;
@@ -313,6 +314,19 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
     receive_page(&mut node, &mut handoff, partition, &[], Some(first.clone()));
     assert_eq!((take_scan(&mut node, partition), node.next_timer()), (None, Some(Duration::from_millis(6))));
     assert_eq!(begin_pass(&mut node, &mut handoff, partition).0, Some(first));
+}
+
+#[test]
+fn a_removed_node_stops_handing_off_and_keeps_its_count() {
+    let mut node = TestNode::new();
+    let mut handoff = Handoff { records_given: 7, ..Handoff::default() };
+    let (partition, _) = foreign_records(&node, 1);
+    node.run(|cx| handoff.schedule_check(cx, partition));
+    node.set_status(ME, MemberStatus::Removed);
+    assert_eq!(node.take_timer(), Timer::Handoff);
+    node.run(|cx| handoff.on_timer(cx));
+    assert_eq!((node.take_storage_ops(), node.next_timer()), (Vec::new(), None));
+    assert_eq!((handoff.is_idle(), handoff.records_given), (true, 7));
 }
 
 #[test]

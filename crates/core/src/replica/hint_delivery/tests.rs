@@ -318,6 +318,20 @@ fn a_throttled_pass_continues_at_the_same_key() {
 }
 
 #[test]
+fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_requests() {
+    let mut node = TestNode::with(|config| config.hint_batch_max = 1);
+    let mut hints = HintDelivery::default();
+    let hinted = hinted_records(&mut node, 2);
+    store_hints(&mut node, &mut hints, &hinted);
+    begin_pass(&mut node, &mut hints);
+    node.advance(Duration::from_millis(2));
+    node.run(|cx| cx.foreground_request());
+    deliver_one(&mut node, &mut hints, &hinted[0], Some(&hinted[0].1));
+    assert_eq!((take_scan(&mut node), node.next_timer()), (None, Some(Duration::from_millis(6))));
+    assert_eq!(begin_pass(&mut node, &mut hints), (Some(hinted[0].0.clone()), 1));
+}
+
+#[test]
 fn a_throttled_pass_restarts_if_its_home_is_suspected() {
     let mut node = TestNode::new();
     let mut hints = HintDelivery::default();

@@ -89,6 +89,23 @@ fn kept(homes: &[NodeId]) -> BTreeMap<NodeId, usize> {
     kept
 }
 
+/// Returns how often each of `nodes` is among `homes`. A node that keeps nothing counts too.
+fn counts(nodes: &[Claimant], homes: &[NodeId]) -> Vec<usize> {
+    nodes.iter().map(|node| homes.iter().filter(|home| **home == node.node).count()).collect()
+}
+
+fn spread(counts: &[usize]) -> usize {
+    counts.iter().max().unwrap() - counts.iter().min().unwrap()
+}
+
+fn first_homes(homes: &[NodeId], partitions: u32) -> Vec<NodeId> {
+    homes.iter().copied().step_by(homes.len() / partitions as usize).collect()
+}
+
+fn nodes_in_zones(zones: &[u64]) -> Vec<Claimant> {
+    (0..).zip(zones).map(|(id, &zone)| Claimant { node: NodeId(id), weight: 1, zone }).collect()
+}
+
 fn equal_nodes(ids: impl IntoIterator<Item = u64>) -> Vec<Claimant> {
     ids.into_iter().map(|id| Claimant { node: NodeId(id), weight: 1, zone: 0 }).collect()
 }
@@ -119,9 +136,14 @@ quickcheck! {
 
     /// The simulator checks the same bound (`IMBALANCE_MAX`).
     fn nodes_with_equal_shares_keep_about_the_same_number_of_partitions(history: History) -> bool {
-        history.with_equal_shares().all(|_, _, homes| {
-            let kept = kept(homes);
-            kept.values().max().unwrap() - kept.values().min().unwrap() <= 2
+        history.with_equal_shares().all(|nodes, _, homes| spread(&counts(nodes, homes)) <= 2)
+    }
+
+    fn a_partition_that_keeps_its_homes_keeps_their_order(history: History) -> bool {
+        history.with_equal_shares().all(|_, before, after| {
+            let n = after.len() / history.partitions as usize;
+            let mut homes = before.chunks(n).zip(after.chunks(n));
+            before.len() != after.len() || homes.all(|(before, after)| before == after || kept(before) != kept(after))
         })
     }
 
@@ -129,10 +151,11 @@ quickcheck! {
         let (nodes, partitions, n) = (u64::from(nodes % 12) + 1, 8 << (bits % 5), n % 4 + 1);
         let before = claim_homes(&[], &equal_nodes(0..nodes), partitions, n);
         let after = claim_homes(&before, &equal_nodes(0..=nodes), partitions, n);
+        let has_share = counts(&equal_nodes([nodes]), &after)[0].abs_diff(after.len() / (nodes as usize + 1)) <= 1;
         let homes_each = |homes: &[NodeId]| homes.len() / partitions as usize;
         let (before, after) = (before.chunks(homes_each(&before)), after.chunks(homes_each(&after)));
         let mut homes = before.zip(after);
-        homes.all(|(before, after)| after.iter().all(|home| *home == NodeId(nodes) || before.contains(home)))
+        has_share && homes.all(|(before, after)| after.iter().all(|home| *home == NodeId(nodes) || before.contains(home)))
     }
 }
 
@@ -142,6 +165,49 @@ fn a_node_of_double_weight_keeps_twice_as_much() {
     five[2].weight = 2;
     let kept = kept(&claim_homes(&[], &five, 64, 3));
     assert_eq!([1, 2, 3, 4, 5].map(|id| kept[&NodeId(id)]), [32, 32, 64, 32, 32]);
+}
+
+#[test]
+fn equal_nodes_are_the_first_homes_of_about_the_same_number_of_partitions() {
+    let mut homes = Vec::new();
+    for count in 1..=12 {
+        let nodes = equal_nodes(0..count);
+        homes = claim_homes(&homes, &nodes, 256, 3);
+        for homes in [&homes, &claim_homes(&[], &nodes, 256, 3)] {
+            let firsts = counts(&nodes, &first_homes(homes, 256));
+            assert!(spread(&firsts) <= 2, "{firsts:?}");
+        }
+    }
+}
+
+/// With as many zones as homes, each zone keeps every partition. With fewer zones, each keeps every partition at least
+/// once. With more zones, none keeps a partition twice.
+#[test]
+fn zones_limit_the_shares_of_their_nodes() {
+    for (zones, shares) in [
+        (&[0, 1, 1, 2, 2, 2, 2][..], &[64, 32, 32, 16, 16, 16, 16][..]),
+        (&[0, 1, 1, 1, 1], &[64, 32, 32, 32, 32]),
+        (&[0, 0, 1, 1], &[48, 48, 48, 48]),
+        (&[0, 0, 0, 0, 1, 2, 3, 4], &[16, 16, 16, 16, 32, 32, 32, 32]),
+    ] {
+        let nodes = nodes_in_zones(zones);
+        assert_eq!(counts(&nodes, &claim_homes(&[], &nodes, 64, 3)), shares, "zones {zones:?}");
+    }
+}
+
+#[test]
+fn homes_move_only_if_a_node_is_more_than_one_partition_off_its_share() {
+    let nodes = equal_nodes(0..2);
+    let ring_with = |first: usize| [[NodeId(0)].repeat(first), [NodeId(1)].repeat(8 - first)].concat();
+    assert_eq!(claim_homes(&ring_with(5), &nodes, 8, 1), ring_with(5));
+    assert_eq!(counts(&nodes, &claim_homes(&ring_with(6), &nodes, 8, 1)), [4, 4]);
+}
+
+#[test]
+#[expect(deprecated)]
+fn the_owners_of_earlier_releases_are_the_first_homes() {
+    let nodes = equal_nodes(0..5);
+    assert_eq!(super::claim(&[], &nodes, 16, 3), first_homes(&claim_homes(&[], &nodes, 16, 3), 16));
 }
 
 #[test]
