@@ -10,6 +10,8 @@ seconds=${1:-40}
 [ -n "${CARTWHEEL:-}" ] || cargo build --release --locked -p cartwheel
 cartwheel=${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}
 export CARTWHEEL_NODE=http://127.0.0.1:21098
+# Otherwise, the operating system could write the files of the build during a measurement.
+sync
 
 dir=$(mktemp -d)
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$dir"' EXIT
