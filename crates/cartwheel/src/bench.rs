@@ -164,7 +164,7 @@ fn measure(args: &Args) -> Result<Outcome, String> {
 fn plan(args: &Args) -> Result<Plan, String> {
     let Args { requests, pace, .. } = args;
     if pace.duration.is_zero() || pace.timeout.is_zero() {
-        return Err("--duration and --timeout are longer than nothing".to_owned());
+        return Err("--duration and --timeout must be greater than zero".to_owned());
     }
     Ok(Plan {
         popularity: requests.keys.unwrap_or(requests.workload.popularity),
@@ -206,23 +206,23 @@ fn check_writable(file: &Path) -> Result<(), String> {
     if files::directory(file).is_dir() && !file.is_dir() {
         return Ok(());
     }
-    Err(format!("{}: no file can be written there", file.display()))
+    Err(format!("{}: cannot write a file at this path", file.display()))
 }
 
 fn url_safe_name(text: &str) -> Result<String, String> {
     let is_safe = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
     if text.is_empty() || text.starts_with('.') || !text.chars().all(is_safe) {
-        return Err("letters, digits, and - _ . behind the first one are allowed".to_owned());
+        return Err("use only letters, digits and - _ . and do not start with a dot".to_owned());
     }
     Ok(text.to_owned())
 }
 
 fn rate(text: &str) -> Result<f64, String> {
     let rate = text.parse().ok().filter(|rate| (1e-3..=1e9).contains(rate));
-    rate.ok_or_else(|| "it is a number of operations a second, above 0".to_owned())
+    rate.ok_or_else(|| "expected 0.001 to 1000000000 operations per second".to_owned())
 }
 
 fn percent(text: &str) -> Result<f64, String> {
     let percent = text.parse().ok().filter(|percent| (0.0..=100.0).contains(percent));
-    percent.ok_or_else(|| "it is a number from 0 to 100".to_owned())
+    percent.ok_or_else(|| "expected a number from 0 to 100".to_owned())
 }

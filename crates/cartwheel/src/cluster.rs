@@ -145,7 +145,7 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::Commit { plan } => return commit(&client, json, plan).await,
         Command::Clear => {
             let response: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
-            return print_result(json, &response, |_| "nothing is prepared any more".to_owned());
+            return print_result(json, &response, |_| "the staged changes were discarded".to_owned());
         }
         Command::Join { name, share: Share { weight, zone } } => {
             ChangeReport { weight, zone, ..change(name, ChangeKind::Join) }
@@ -185,10 +185,10 @@ async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> R
 
 /// Shows the plan, and then commits exactly this plan. It fails if the user expected another one.
 async fn commit(client: &Client, json: bool, expected: Option<String>) -> Result<ExitCode, String> {
-    let plan = client.plan().await?.plan.ok_or("nothing is prepared")?;
+    let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
     if let Some(expected) = expected.filter(|expected| *expected != plan.plan) {
         let now = plan.plan;
-        return Err(format!("plan {expected} is not what is prepared: that is {now}; look at `plan` again"));
+        return Err(format!("the staged plan is {now}, not {expected}; review it with `plan`"));
     }
     if !json {
         print_line(&show::plan(&plan, &alive_members_to_remove(client, &plan.changes).await?));
@@ -197,7 +197,7 @@ async fn commit(client: &Client, json: bool, expected: Option<String>) -> Result
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
     print_result(json, &response, |_| {
         let node = quoted(client.to_string());
-        format!("committed; see it happen: cartwheel cluster transfers --watch --node {node}")
+        format!("committed; to follow the progress: cartwheel cluster transfers --watch --node {node}")
     })
 }
 
@@ -235,7 +235,7 @@ async fn survey(client: &Client) -> Result<Survey, String> {
         requests.spawn(async move {
             let report = match other_node {
                 Some(Ok(client)) => client.get::<Report>("/cartwheel/status").await,
-                _ => Err("it has told nobody where it answers HTTP".to_owned()),
+                _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
             // For example, 127.0.0.1 leads to another node on every machine.
             let report = report.and_then(|report| match report.about.node == name {

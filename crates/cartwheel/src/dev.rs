@@ -73,14 +73,14 @@ fn add(data: &Path) -> CommandResult {
     let name = &node.name;
     print_line(&format!("{name} is configured in {}", node.config.display()));
     print_line(&format!("  start it with:         {}", node.command()));
-    print_line(&format!("  then let it in with:   cartwheel cluster join {name} --node http://{http}"));
+    print_line(&format!("  then stage its join:   cartwheel cluster join {name} --node http://{http}"));
     print_line(&format!("  see what would move:   cartwheel cluster plan --node http://{http}"));
-    print_line(&format!("  and make it so with:   cartwheel cluster commit --node http://{http}"));
+    print_line(&format!("  and commit the plan:   cartwheel cluster commit --node http://{http}"));
     Ok(ExitCode::SUCCESS)
 }
 
 async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]) -> CommandResult {
-    let stop = stop().map_err(|error| format!("cannot listen to signals: {error}"))?;
+    let stop = stop().map_err(|error| format!("cannot install the signal handlers: {error}"))?;
     let mut stop = std::pin::pin!(stop);
     let mut cluster = Cluster { nodes, children: BTreeMap::new(), exits: JoinSet::new() };
     let started = tokio::select! {

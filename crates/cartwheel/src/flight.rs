@@ -206,7 +206,7 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
     let ends_ns = recordings.boots.iter().map(|boot| boot.ends_ns).max().unwrap_or(0);
     if until.is_some_and(|until| until > ends_ns) {
         let end = summary::seconds(ends_ns);
-        return Err(format!("--until: the recordings end at {end}; allowed is up to that"));
+        return Err(format!("--until: the recordings end at {end}; choose that time or an earlier one"));
     }
     let writes_files = query.report.is_some() || trace.is_some();
     let from_ns = since.unwrap_or(until.unwrap_or(ends_ns).saturating_sub(SHOWN_NS_DEFAULT));

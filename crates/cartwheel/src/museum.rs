@@ -67,7 +67,7 @@ pub fn run(args: &Args) -> CommandResult {
     };
     let results: Vec<TimedResult> = scenarios.iter().filter(wanted).filter_map(timed_show).collect();
     if results.is_empty() {
-        return Err("no scenario shows that piece".into());
+        return Err("no scenario demonstrates that planted bug".into());
     }
     let widths = widths(&results);
     if !args.json {

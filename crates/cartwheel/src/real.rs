@@ -53,7 +53,7 @@ pub fn run(args: &Args) -> CommandResult {
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
-            &"SKIPPED: no network namespaces can be made here (they take root, and ip of iproute2): links are not cut",
+            &"SKIPPED: cannot create network namespaces (this needs root, and `ip` from iproute2): links are not cut",
         );
     }
     let mut all_green = true;
@@ -86,7 +86,8 @@ fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) 
             temporary.insert(created).path().to_owned()
         }
     };
-    let this = std::env::current_exe().map_err(|error| format!("where this binary is: {error}"))?;
+    let this =
+        std::env::current_exe().map_err(|error| format!("cannot find the path of this binary: {error}"))?;
     let binary = args.binary.clone().unwrap_or(this);
     let options = Options { dir: dir.clone(), binary, before: args.upgrade_from.clone(), network };
     print_progress(&format!("{}, seed {seed}: nodes are in {}", scenario.name, dir.display()));

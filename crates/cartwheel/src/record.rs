@@ -32,7 +32,7 @@ impl TraceArgs {
         match self.trace_format.or_else(|| Format::of_file(path)) {
             Some(format) => Ok(Some(Trace { path, format })),
             None => Err(format!(
-                "--trace {}: the name does not say the format; allowed: .jsonl, .json, .shiviz, .log, or --trace-format",
+                "--trace {}: the file extension is unknown; allowed: .jsonl, .json, .shiviz, .log, or --trace-format",
                 path.display()
             )),
         }

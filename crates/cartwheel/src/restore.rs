@@ -28,5 +28,5 @@ pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
     cartwheel_node::restore(&settings, backup, identity)?;
     let (backup, data) = (backup.display(), settings.file.data.display());
-    print_success(&format!("{backup} is in its place as {data}; start the node"))
+    print_success(&format!("{backup} was restored to {data}; start the node"))
 }

@@ -66,7 +66,7 @@ fn raise_file_limit(connections_max: u32) {
         tracing::warn!(
             allowed,
             wanted,
-            "the system allows fewer open files than connections_max takes: raise the limit (ulimit -n), or lower connections_max"
+            "the system allows fewer open files than connections_max needs: raise the limit (ulimit -n), or lower connections_max"
         );
     }
 }
@@ -103,7 +103,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                 Ok(what) => {
                     tracing::error!(
                         node,
-                        "its data is damaged: {what}; the node goes on, and fetches from the others what it should hold"
+                        "its data is damaged: {what}; the node continues, and fetches the missing data from the other nodes"
                     );
                     continue;
                 }
@@ -114,7 +114,12 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
             Err(error) => return report_bad_input(&format!("node {node:?} was not started: {error}")),
         };
         let pause = retries.pause(std::time::Instant::now());
-        tracing::error!(node, error = degraded, ?pause, "degraded: takes no part, and tries again");
+        tracing::error!(
+            node,
+            error = degraded,
+            ?pause,
+            "degraded: the node is out of service, and will retry"
+        );
         tokio::select! {
             () = degraded::serve_unavailable(&settings, &degraded, tokio::time::sleep(pause)) => {}
             () = stop.as_mut() => return stopped_with_error(&node, &degraded),
@@ -145,7 +150,7 @@ fn set_data_aside(settings: &Settings, seen: u64, number: u64) -> Result<(), Str
         .map_err(|error| format!("{data} is an old copy, and cannot be put aside: {error}"))?;
     let aside = aside.display();
     tracing::warn!(
-        "{data} lacks writes that it had at start {seen}, as peers know: it is an old copy, or its disk has lost data. This \
+        "{data} lacks writes that, according to its peers, it had at start {seen}: it is an old copy, or its disk has lost data. This \
          was start {number}. The directory is put aside as {aside}, and the node fetches its data from the others"
     );
     Ok(())

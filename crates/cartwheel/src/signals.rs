@@ -43,7 +43,7 @@ pub fn ignore_hangups() -> io::Result<()> {
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
-            tracing::info!("SIGHUP changes nothing: the node goes on, and SIGTERM stops it");
+            tracing::info!("SIGHUP is ignored; use SIGTERM to stop the node");
         }
     });
     Ok(())

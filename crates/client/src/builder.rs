@@ -140,11 +140,11 @@ impl Builder {
         let credentials = match (self.tls, self.user) {
             (None, None) => None,
             (Some(tls), Some((user, password))) => Some(Credentials { tls: tls.config()?, user, password }),
-            (None, Some(_)) => return setup("user: passwords are not sent in the clear; say tls, too"),
-            (Some(_), None) => return setup("tls: nodes that speak it tell users apart; say user, too"),
+            (None, Some(_)) => return setup("user: passwords are not sent unencrypted; set tls too"),
+            (Some(_), None) => return setup("tls: nodes with TLS require authentication; set user too"),
         };
         if self.limits.attempts == 0 || self.limits.connections_max == 0 {
-            return setup("attempts and connections_max: allowed are 1 and more");
+            return setup("attempts and connections_max must be at least 1");
         }
         let limits = self.limits;
         let node = |address: N| Arc::new(Node::new(address.into(), credentials.clone(), &limits));
@@ -153,7 +153,7 @@ impl Builder {
             return setup("nodes: at least one is needed");
         }
         if let Some(node) = nodes.iter().find(|node| !node.address.contains(':')) {
-            return Err(Error::Setup(format!("node {:?}: allowed is host:port", node.address)));
+            return Err(Error::Setup(format!("node {:?}: expected host:port", node.address)));
         }
         Ok(Client::new(ClientInner { nodes, limits, named_writes: self.named_writes, selections: 0.into() }))
     }

@@ -142,7 +142,7 @@ pub(crate) fn decode<A: CodedMessage + Default>(Frame { code, body }: Frame, fat
 }
 
 fn unexpected_code(code: u8, expected: u8, fate: Fate) -> Error {
-    Error::Protocol { what: format!("message {code} where {expected} is due"), fate }
+    Error::Protocol { what: format!("expected message {expected}, but got {code}"), fate }
 }
 
 /// Closes connections that have been unused for too long. It ends when the client is dropped.

@@ -72,7 +72,8 @@ impl Connection {
         self.expect(code::START_TLS).await?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
-        let name = name.map_err(|error| ConnectError::Rejected(format!("{host:?} is no name: {error}")))?;
+        let name = name
+            .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
         let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.stream).await;
         let tls = tls.map_err(|error| match error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) {
             true => ConnectError::Rejected(format!("TLS: {error}")),
@@ -97,7 +98,7 @@ impl Connection {
             return Ok(());
         }
         if code != code::ERROR_RESP {
-            let reason = format!("it answers with message {code} where {expected} is due");
+            let reason = format!("it answered with message {code} instead of {expected}");
             return Err(ConnectError::Rejected(reason));
         }
         let text = error_text(body);

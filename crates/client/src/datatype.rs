@@ -171,7 +171,7 @@ impl<K: Kind> DataType<K> {
         let kind = response.data_type;
         if kind != K::TYPE as i32 {
             let wanted = K::TYPE;
-            return Err(Error::WrongType(format!("the bucket's is number {kind}, not {wanted:?}")));
+            return Err(Error::WrongType(format!("the bucket has data type {kind}, not {wanted:?}")));
         }
         self.context = response.context;
         self.last_value = response.value.map(K::value);

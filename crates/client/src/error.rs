@@ -96,7 +96,7 @@ pub enum Error {
         fate: Fate,
     },
     /// The response violates the protocol.
-    #[error("the answer makes no sense: {what}")]
+    #[error("the response is invalid: {what}")]
     Protocol {
         /// An explanation for people, such as the reason why a message could not be decoded.
         what: String,
@@ -108,14 +108,14 @@ pub enum Error {
     Value(#[from] serde_json::Error),
     /// Other clients changed the value during each attempt of
     /// [`update_if_unchanged`](crate::Bucket::update_if_unchanged). Nothing was written.
-    #[error("overtaken by other writers {attempts} times")]
+    #[error("other clients changed the value during all {attempts} attempts")]
     Overtaken {
         /// The number of times that the client read the value and tried to write it.
         attempts: u32,
     },
     /// The key has several values, but the caller expects at most one. Nothing was done.
     #[error(
-        "{count} siblings where one value is wanted; merge them, and write the result with their context"
+        "{count} siblings were found instead of one value; merge them, and write the result with their context"
     )]
     Siblings {
         /// The number of siblings, without tombstones. It is at least 2.
@@ -138,10 +138,10 @@ pub enum Fate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnmetCondition {
     /// The key exists, but the condition requires that it does not.
-    #[error("something is there")]
+    #[error("the key exists")]
     Found,
     /// The key does not exist, but the condition requires that it does.
-    #[error("nothing is there")]
+    #[error("the key does not exist")]
     NotFound,
     /// The key has changed since the client read it.
     #[error("it was changed in the meantime")]

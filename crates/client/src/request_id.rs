@@ -13,7 +13,8 @@ impl RequestId {
     pub fn random() -> Self {
         let mut id = [0; 16];
         // Without randomness from the system, TLS and hash maps do not work either.
-        getrandom::fill(&mut id).unwrap_or_else(|error| panic!("the system has no randomness: {error}"));
+        getrandom::fill(&mut id)
+            .unwrap_or_else(|error| panic!("cannot get random bytes from the system: {error}"));
         Self(u128::from_le_bytes(id))
     }
 

@@ -67,7 +67,7 @@ fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {
     let pem = read(path)?;
     let read: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match read {
-        Ok(chain) if chain.is_empty() => Err(file_error(path, &"holds no certificate in PEM")),
+        Ok(chain) if chain.is_empty() => Err(file_error(path, &"contains no PEM certificate")),
         Ok(chain) => Ok(chain),
         Err(error) => Err(file_error(path, &error)),
     }

@@ -103,7 +103,7 @@ impl<'a> Bench<'a> {
         };
         if count < plan.records {
             let note =
-                format!("{count} of {} records were loaded in time; the run is about those", plan.records);
+                format!("{count} of {} records were loaded in time; the run uses only those", plan.records);
             watch(Event::Note(note));
         }
         bench.records = bench.records.with_loaded(count);

@@ -31,7 +31,7 @@ impl FromStr for Popularity {
             text.split_once(':').map_or((text, None), |(name, exponent)| (name, Some(exponent)));
         let given = exponent
             .map(|it| it.parse().ok().filter(|it: &f64| (0.0..=100.0).contains(it)))
-            .map(|it| it.ok_or_else(|| format!("{text:?}: an exponent is a number from 0 to 100")))
+            .map(|it| it.ok_or_else(|| format!("{text:?}: the exponent must be from 0 to 100")))
             .transpose()?;
         let exponent = given.unwrap_or(EXPONENT);
         match name {

@@ -35,7 +35,7 @@ impl FromStr for Target {
         };
         let address = |node: &str| {
             let mut resolved =
-                node.to_socket_addrs().map_err(|error| format!("{node:?} is no HOST:PORT: {error}"))?;
+                node.to_socket_addrs().map_err(|error| format!("{node:?} is not HOST:PORT: {error}"))?;
             resolved.next().ok_or_else(|| format!("{node:?} has no address"))
         };
         let addresses = nodes.trim_end_matches('/').split(',').map(address).collect::<Result<_, _>>()?;

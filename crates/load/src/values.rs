@@ -28,7 +28,7 @@ impl FromStr for Sizes {
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = |part: &str| {
             format!(
-                "{part:?} is no size: bytes, up to {BYTES_MAX}, such as 1024, 100..=2000 or 100:9,100000:1"
+                "{part:?} is not a size; give up to {BYTES_MAX} bytes, such as 1024, 100..=2000 or 100:9,100000:1"
             )
         };
         let bytes = |part: &str| part.trim().parse().ok().filter(|it| *it <= BYTES_MAX);

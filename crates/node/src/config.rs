@@ -269,7 +269,7 @@ impl ConfigFile {
         let peer = self.advertise.clone().or(own_entry.map(|member| member.peer.clone()));
         let peer = peer.unwrap_or_else(|| self.peer.into());
         if peer.ip().is_some_and(|ip| ip.is_unspecified()) {
-            return Err(format!("peer: {peer} is nowhere that others can call; say where with advertise"));
+            return Err(format!("peer: {peer} is not an address that other nodes can reach; set advertise"));
         }
         let public_address = |address: SocketAddr| {
             if address.ip().is_unspecified() { peer.with_port(address.port()) } else { address.into() }
@@ -521,12 +521,12 @@ mod tests {
             ),
             (
                 format!("{GOOD}\n[client_tls]\ncertificate = \"a\"\nkey = \"b\""),
-                "client_tls: nobody is answered with it; say where with https or pb",
+                "client_tls: no listener uses it; set https or pb",
             ),
             (
                 format!("{GOOD}\n[tls]\nca = \"a\"\ncertificate = \"b\"\nkey = \"c\"")
                     .replace("\"n1\"", "\"n 1\""),
-                "member.name: no certificate can be for \"n 1\"; with [tls] allowed are DNS names",
+                "member.name: a certificate cannot name \"n 1\"; [tls] requires DNS names",
             ),
             (format!("{GOOD}\n[tls]\nca = \"a\"\nkey = \"c\""), "missing field `certificate`"),
             (
@@ -555,7 +555,7 @@ mod tests {
             (GOOD.replace("n = 1", "n = 2"), "n = 2: allowed are 1..=1"),
             (
                 GOOD.replace("n = 1", "pb = \"127.0.0.1:8098\"\nn = 1"),
-                "pb: 127.0.0.1:8098 is http's already; each needs its own",
+                "pb: 127.0.0.1:8098 is already used by http; choose another address",
             ),
             (
                 GOOD.replace("n = 1", "reap_after_ms = 5\nn = 1"),
@@ -574,15 +574,15 @@ mod tests {
                 "swim_interval_ms: 9 is not allowed; allowed are 10..=",
             ),
             (format!("{GOOD}\nweight = 0"), "member.weight: 0 is not allowed; allowed are 1..=65535"),
-            (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 is the member \"n1\"'s"),
+            (GOOD.replace("node = \"n1\"", "node = \"n9\""), "peer: 127.0.0.1:8099 belongs to member \"n1\""),
             (
                 GOOD.replace("n = 1", "advertise = \"10.0.0.1:8099\"\nn = 1"),
-                "advertise: 10.0.0.1:8099 is not where the members call this node; allowed is 127.0.0.1:8099",
+                "advertise: 10.0.0.1:8099 is not the address that members use for this node; use 127.0.0.1:8099",
             ),
             (
                 GOOD.replace("node = \"n1\"", "node = \"n9\"")
                     .replace("peer = \"127.0.0.1:8099\"\n        n", "peer = \"0.0.0.0:1\"\n        n"),
-                "peer: 0.0.0.0:1 is nowhere that others can call; say where with advertise",
+                "peer: 0.0.0.0:1 is not an address that other nodes can reach; set advertise",
             ),
             (GOOD.replace("data = \"data\"", ""), "missing field `data`"),
             (
@@ -601,7 +601,7 @@ mod tests {
             (GOOD.replace("8098", "port"), "http: invalid socket address syntax"),
             (
                 format!("{GOOD}\n[[member]]\nname = \"n1\"\npeer = \"127.0.0.1:1\""),
-                "member.name: \"n1\" is named twice",
+                "member.name: \"n1\" is listed twice",
             ),
         ];
         assert_refused(&cases);

@@ -64,7 +64,7 @@ impl FromStr for Endpoint {
             return Ok(address.into());
         }
         let invalid = || {
-            format!("{text:?} is nowhere; allowed is HOST:PORT, such as 10.0.0.1:8099 or n1.example.org:8099")
+            format!("{text:?} is not an address; use HOST:PORT, such as 10.0.0.1:8099 or n1.example.org:8099")
         };
         let (name, port) = text.rsplit_once(':').ok_or_else(invalid)?;
         let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(invalid)?;

@@ -71,7 +71,7 @@ impl EventLog {
     pub fn log(&mut self, event: &Event, name: impl Fn(NodeId) -> String) {
         match event {
             Event::Suspected { node } => {
-                tracing::warn!(node = name(*node), "suspected: others stand in for it");
+                tracing::warn!(node = name(*node), "suspected to be down: fallbacks take its place");
             }
             Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
             Event::StorageFailed => {
@@ -83,7 +83,7 @@ impl EventLog {
                 tracing::error!(
                     seen,
                     number,
-                    "this data directory has less than peers remember of it: an old copy, or a disk that lost data. The node takes no \
+                    "this data directory lacks writes that peers know it had: it is an old copy, or its disk lost data. The node takes no \
                      requests, and puts the data aside once the other members hold all that they should"
                 );
             }
@@ -93,17 +93,17 @@ impl EventLog {
                 tracing::info!(ring = %version, phase, "the ring changed");
             }
             Event::RingSuperseded { lost, by } => {
-                tracing::warn!(%lost, %by, "another commit won over the one that this node followed; look at the plan again");
+                tracing::warn!(%lost, %by, "a concurrent commit replaced the ring of this node; review the plan");
             }
             Event::BackgroundThrottled { rate, p99 } => {
-                tracing::info!(rate, ?p99, "the foreground suffers: background work is held back");
+                tracing::info!(rate, ?p99, "client requests are slow: background work is throttled");
             }
-            Event::BackgroundRecovered => tracing::info!("background work goes at its full rate again"),
+            Event::BackgroundRecovered => tracing::info!("background work runs at its full rate again"),
             Event::PartitionRecovered { partition } => {
                 tracing::info!(partition = partition.0, "holds a partition again");
             }
             Event::RecordDamaged { key } => {
-                tracing::error!(%key, "a record fails its checksum; the other homes are asked for theirs");
+                tracing::error!(%key, "a record fails its checksum; the node fetches it from the other homes");
             }
             Event::RecordMended { key } => {
                 tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
@@ -126,7 +126,7 @@ impl EventLog {
                 if self.foreign_nodes.len() < 1_024 && self.foreign_nodes.insert(*node) {
                     tracing::warn!(
                         node = name(*node),
-                        "of a cluster that was founded otherwise; not listened to"
+                        "ignoring a node of a cluster that was founded differently"
                     );
                 }
             }
@@ -140,11 +140,11 @@ impl EventLog {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {
                 tracing::warn!(
-                    "this node was removed from the cluster: clients are refused, and it never returns; stop it"
+                    "this node was removed from the cluster: it refuses clients and cannot rejoin; stop it"
                 );
             }
             MemberStatus::Left => {
-                tracing::info!("this node has left the cluster, owing nothing; it may be stopped");
+                tracing::info!("this node has handed over its data and left the cluster; it may be stopped");
             }
             _ => tracing::info!(member, status = status_text, "this node changed"),
         }

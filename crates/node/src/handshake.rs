@@ -112,7 +112,7 @@ pub(crate) enum HandshakeError {
     TimedOut,
     #[error("{EVICTED}")]
     Evicted,
-    #[error("too many unknown nodes are listened to; at most {max} are")]
+    #[error("too many unknown nodes are connected; the limit is {max}")]
     TooManyUnknown { max: usize },
     #[error("refused: {0}")]
     Refused(String),
@@ -126,7 +126,7 @@ pub(crate) enum HandshakeError {
     OwnNameInUse { occupied: BootConflict, text: String },
     /// The node closes the connection, to open another one or because the peer has left the cluster. This is not an
     /// error.
-    #[error("given up: it was silent, moved, or has gone")]
+    #[error("closed: the peer was silent, changed its address, or left the cluster")]
     Abandoned,
     #[error("speaks peer protocol version {0}, which was not offered")]
     Version(u32),
@@ -212,7 +212,7 @@ impl Credentials {
         let (node, boot) = (NodeId::from_name(&hello.node), hello.boot());
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
             let text = format!(
-                "another process runs as {:?} and is heard here; a copy of its data must not run beside it",
+                "another process runs as {:?} and is connected here; a copy of its data must not run beside it",
                 hello.node
             );
             let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
@@ -237,7 +237,10 @@ impl Credentials {
             return Err(format!("a node that calls itself {:?} called {node:?}", hello.node));
         }
         if !proof.proves_name(&hello.node) {
-            return Err(format!("a certificate that is not for {:?} called as {:?}", hello.node, hello.node));
+            return Err(format!(
+                "the caller has no certificate for {:?}, but claims to be {:?}",
+                hello.node, hello.node
+            ));
         }
         if hello.shape != *shape {
             return Err(format!("a node with {} called one with {shape}", hello.shape));
@@ -408,7 +411,7 @@ mod tests {
         assert_eq!(accepted.map(|caller| caller.name), Ok("n1".to_owned()));
         for proof in [Proof::NoCertificate, certificate(&[]), certificate(&["n11", "*", "N1"])] {
             let (here, there) = handshake_with(&proof, &n1, "n2", &n2).await;
-            let why = r#"a certificate that is not for "n1" called as "n1""#;
+            let why = r#"the caller has no certificate for "n1", but claims to be "n1""#;
             assert_eq!(here, Err(format!("refused by the other side: {why}")));
             assert_eq!(there, Err(format!("refused: {why}")));
         }

@@ -98,10 +98,10 @@ pub(crate) async fn serve_connection(stream: Stream, client: ClientConnection) {
     match &result {
         Ok(()) => {}
         Err(error) if error.is_parse() => {
-            api.log_rejection(client.from, &format!("no HTTP that is understood: {error}"));
+            api.log_rejection(client.from, &format!("the request is not valid HTTP: {error}"));
         }
         Err(error) if error.is_timeout() && client.permit.state() == ConnectionState::Pending => {
-            return api.log_rejection(client.from, "no whole request in time");
+            return api.log_rejection(client.from, "no complete request arrived in time");
         }
         Err(error) => {
             let cause = error.source().and_then(|source| source.downcast_ref::<io::Error>());

@@ -147,7 +147,7 @@ impl Metrics {
         );
         registry.register(
             "pb_connections",
-            "Connections of clients to the protocol-buffers port that there are",
+            "Open client connections to the protocol-buffers port",
             metrics.pb_connections.clone(),
         );
         metrics

@@ -21,7 +21,7 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     let file = &settings.file;
     let path = backup.display();
     let owner = Store::owner(backup).map_err(|error| error.to_string())?;
-    let owner = owner.ok_or_else(|| format!("{path}: no backup: it has no identity"))?;
+    let owner = owner.ok_or_else(|| format!("{path} is not a backup: it has no identity"))?;
     check_names(&owner, &file.cluster, &file.node, target).map_err(|why| format!("{path}: {why}"))?;
     let configured: Vec<NodeId> = file.members.iter().map(crate::config::Member::id).collect();
     let own = settings.core.node;
@@ -43,11 +43,11 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
 fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarget) -> Result<(), String> {
     if let RestoreTarget::Another(name) = target {
         if name == owner.cluster {
-            return Err(format!("a backup of cluster {name:?} itself; another cluster needs another name"));
+            return Err(format!("the backup is from cluster {name:?}; --as needs a different name"));
         }
         if name != cluster {
             return Err(format!(
-                "to be restored as {name:?}, but the configuration is of cluster {cluster:?}; set cluster = {name:?} in it"
+                "--as is {name:?}, but the configuration is for cluster {cluster:?}; set cluster = {name:?} in it"
             ));
         }
     }
@@ -57,11 +57,11 @@ fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarge
     }
     let Identity { cluster: of_cluster, node: of_node } = owner;
     let advice = match owner.node == node {
-        true => format!("; --as {cluster} makes another cluster of it"),
+        true => format!("; --as {cluster} restores it as a new cluster"),
         false => String::new(),
     };
     Err(format!(
-        "a backup of node {of_node:?} of cluster {of_cluster:?}; the configuration is of {node:?} of {cluster:?}{advice}"
+        "the backup is from node {of_node:?} of cluster {of_cluster:?}; the configuration is for {node:?} of {cluster:?}{advice}"
     ))
 }
 
@@ -76,11 +76,11 @@ mod tests {
         assert_eq!(check("shop", "n1", RestoreTarget::Itself), Ok(()));
         assert_eq!(check("test", "n1", RestoreTarget::Another("test")), Ok(()));
         for (cluster, node, target, why) in [
-            ("test", "n1", RestoreTarget::Itself, "--as test makes another cluster of it"),
-            ("shop", "n2", RestoreTarget::Itself, r#"the configuration is of "n2" of "shop""#),
-            ("test", "n2", RestoreTarget::Another("test"), r#"a backup of node "n1""#),
+            ("test", "n1", RestoreTarget::Itself, "--as test restores it as a new cluster"),
+            ("shop", "n2", RestoreTarget::Itself, r#"the configuration is for "n2" of "shop""#),
+            ("test", "n2", RestoreTarget::Another("test"), r#"the backup is from node "n1""#),
             ("shop", "n1", RestoreTarget::Another("test"), r#"set cluster = "test" in it"#),
-            ("shop", "n1", RestoreTarget::Another("shop"), "another cluster needs another name"),
+            ("shop", "n1", RestoreTarget::Another("shop"), "--as needs a different name"),
         ] {
             let refused = check(cluster, node, target).expect_err(why);
             assert!(refused.contains(why), "{refused}");

@@ -78,7 +78,7 @@ pub(crate) fn unix_seconds() -> i64 {
 pub(crate) fn random<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
     if let Err(error) = getrandom::fill(&mut bytes) {
-        panic!("the operating system gives no randomness: {error}");
+        panic!("cannot get random bytes from the system: {error}");
     }
     bytes
 }

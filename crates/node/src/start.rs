@@ -55,7 +55,7 @@ pub enum StartError {
     /// [`salvage`] recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
-    #[error("{key} = {asked}: this node's cluster was founded with {key} = {kept}, for ever")]
+    #[error("{key} = {asked}: this node's cluster was founded with {key} = {kept}, which cannot change")]
     Shape { key: &'static str, asked: u32, kept: u32 },
     #[error("tls: {0}")]
     Tls(String),
@@ -337,12 +337,12 @@ fn server(
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
         let node = &settings.file.node;
-        tracing::info!(node, "not among the members: it makes itself known to them, and waits to be let in");
+        tracing::info!(node, "not a member yet: the node contacts the members, and waits to join");
     }
     if settings.file.riak_defaults {
         tracing::warn!(
-            "riak_defaults: of concurrent writes to an untyped bucket one is shown, and the others are gone with the next \
-             write, acknowledged or not; set allow_mult = true where that must not be (docs/use/bucket-types.md)"
+            "riak_defaults: an untyped bucket shows only one of several concurrent writes, and the next write discards the others, even \
+             if acknowledged; set allow_mult = true to keep them (docs/use/bucket-types.md)"
         );
     }
     let clock = Clock::start();
@@ -364,7 +364,7 @@ fn server(
     {
         tracing::warn!(
             status = %final_status,
-            "this node is no member of the cluster any more, and never again one under this name: clients are refused; stop it"
+            "this node is no longer a member, and cannot rejoin under this name: it refuses clients; stop it"
         );
     }
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
@@ -412,7 +412,7 @@ impl RunningNode {
         tracing::info!("stopping");
         self.stop.send_replace(true);
         if timeout(CLIENTS_TIMEOUT, &mut self.clients).await.is_err() {
-            tracing::warn!("clients are still connected; leaving them");
+            tracing::warn!("clients are still connected; disconnecting them");
             self.clients.abort();
         }
         self.server_stop.send_replace(true);

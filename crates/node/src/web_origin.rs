@@ -17,7 +17,7 @@ impl FromStr for WebOrigin {
 
     /// Parses an origin such as `https://shop.example` or `http://10.0.0.1:8098`, or the address of a page.
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("{text:?} is no origin; allowed are such as \"https://shop.example:8443\"");
+        let invalid = || format!("{text:?} is not an origin, such as \"https://shop.example:8443\"");
         let uri: Uri = text.parse().map_err(|_| invalid())?;
         let is_tls = match uri.scheme_str() {
             Some("http") => false,

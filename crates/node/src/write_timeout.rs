@@ -15,7 +15,7 @@ use tokio::time::Sleep;
 use crate::tls::Stream;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("reads nothing of its answer for {} ms", .0.as_millis())]
+#[error("the client has not read its response for {} ms", .0.as_millis())]
 pub(crate) struct WriteTimeout(pub Duration);
 
 impl WriteTimeout {
@@ -119,7 +119,7 @@ mod tests {
         tokio::time::sleep(100 * TIMEOUT).await;
         node.write_all(&[0; 10_000]).await.expect("whoever is asked for nothing may be silent");
         let error = node.write_all(&[0; 10_000]).await.expect_err("it reads nothing");
-        assert_eq!(error.to_string(), "reads nothing of its answer for 1000 ms");
+        assert_eq!(error.to_string(), "the client has not read its response for 1000 ms");
         drop(client);
     }
 }

@@ -106,7 +106,7 @@ impl<'a> Director<'a> {
             self.run_action(action).await?;
         }
         sleep_until(self.started_at + self.scenario.duration.duration()).await;
-        (self.progress)("faults cease, clients go");
+        (self.progress)("faults end, and clients stop");
         self.close.send_replace(true);
         self.end_all_faults().await?;
         while running_clients.join_next().await.is_some() {}
@@ -138,7 +138,7 @@ impl<'a> Director<'a> {
                 cluster
                     .network
                     .remove_fault(&links, link_fault)
-                    .map_err(PlayError::machine("mending links"))?;
+                    .map_err(PlayError::machine("restoring links"))?;
             }
             Action::FreeDisk { node } => cluster.nodes[node].free_disk(),
             Action::CheckNodes => {
@@ -314,7 +314,10 @@ impl<'a> Director<'a> {
     }
 
     fn add_link_fault(&mut self, links: &[Link], link_fault: LinkFault) -> Result<(), PlayError> {
-        self.test_cluster.network.add_fault(links, link_fault).map_err(PlayError::machine("troubling links"))
+        self.test_cluster
+            .network
+            .add_fault(links, link_fault)
+            .map_err(PlayError::machine("injecting link faults"))
     }
 
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
@@ -392,7 +395,7 @@ impl<'a> Director<'a> {
 
     async fn end_all_faults(&mut self) -> Result<(), PlayError> {
         let cluster = &mut self.test_cluster;
-        cluster.network.clear_faults().map_err(PlayError::machine("mending links"))?;
+        cluster.network.clear_faults().map_err(PlayError::machine("restoring links"))?;
         for number in 0..cluster.nodes.len() {
             cluster.nodes[number].free_disk();
             cluster.nodes[number].resume();
@@ -430,17 +433,17 @@ fn skip_reason(fault: &Fault) -> &'static str {
         Fault::WipeKey { .. } | Fault::CorruptRecord { .. } => {
             "the engine's files hold many records in one block"
         }
-        Fault::DropAcks { .. } => "a real link carries all messages alike",
+        Fault::DropAcks { .. } => "a real link cannot drop only the replies",
         Fault::SlowNode { .. } | Fault::LateLink { .. } => NO_DETOUR,
         Fault::Partition { .. }
         | Fault::PartialPartition { .. }
         | Fault::OneWay { .. }
         | Fault::Flapping { .. } => "nodes are not in namespaces of their own",
         Fault::SetBucketProps { .. } | Fault::SetProps { .. } | Fault::SetType { .. } => {
-            "operators of real nodes set no properties here"
+            "runs on real nodes do not set properties"
         }
         Fault::ClockJump { .. } => "libfaketime is not installed",
-        Fault::DiskFull { .. } => "its disk is not a small one of its own, which takes root",
-        _ => "the disk is the machine's own",
+        Fault::DiskFull { .. } => "the node has no small disk of its own, which needs root",
+        _ => "the nodes use the machine's real disk",
     }
 }

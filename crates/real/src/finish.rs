@@ -33,7 +33,7 @@ impl Director<'_> {
             let why = match check_settled(test_cluster, operator).await {
                 Ok(repairs) if repairs == last_repairs => {
                     unchanged_checks += 1;
-                    format!("nothing has changed in {unchanged_checks} looks")
+                    format!("nothing has changed in {unchanged_checks} checks")
                 }
                 Ok(repairs) => {
                     (unchanged_checks, last_repairs) = (0, repairs);
@@ -122,11 +122,11 @@ fn is_idle(status: &Status, is_member: bool) -> Result<(), &'static str> {
         ("does not take requests", status.serves || !is_member),
         ("members or ring still change", status.membership_idle),
         ("has hints to deliver", status.hints_idle && keys == 0),
-        ("compares what it holds", status.anti_entropy_idle),
-        ("has to fetch", status.fetches == 0 && status.recovering == 0),
+        ("still runs anti-entropy", status.anti_entropy_idle),
+        ("has data to fetch", status.fetches == 0 && status.recovering == 0),
         ("hands records over", status.handoff_open == 0),
         ("suspects others", status.suspected.is_empty()),
-        ("holds others to be down", status.down.is_empty()),
+        ("considers others down", status.down.is_empty()),
     ];
     conditions.into_iter().find(|(_, holds)| !holds).map_or(Ok(()), |(what, _)| Err(what))
 }
@@ -167,7 +167,7 @@ async fn read_all_keys(
     let mut copies = Copies::new();
     for key in keys {
         let tagged_versions =
-            http::read_all(node.http, key).await.map_err(PlayError::machine("reading what is there"))?;
+            http::read_all(node.http, key).await.map_err(PlayError::machine("reading the final state"))?;
         let versions = tagged_versions.iter().map(|(write, _)| *write).collect();
         client_tasks.state().record_versions(tagged_versions);
         copies.insert(key.to_string(), vec![Copy { node: node.name.clone(), versions }]);

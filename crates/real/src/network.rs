@@ -115,7 +115,7 @@ impl Network {
         let Some(tap) = taps.into_iter().next() else { return Ok(()) };
         let name = tap.name();
         let up = format!("link set {name} master br0\nlink set {name} up\n");
-        ip(Some(&namespace("hub")), &up).map_err(PlayError::machine("opening a detour"))?;
+        ip(Some(&namespace("hub")), &up).map_err(PlayError::machine("opening a TAP device"))?;
         let detour = crate::detour::Detour { tap, faults: self.faults.clone(), random };
         self.detour = Some(tokio::spawn(detour.forward_frames()).abort_handle());
         Ok(())

@@ -124,7 +124,7 @@ impl Report {
             }
         }
         if let Some(unsettled) = &self.unsettled {
-            writeln!(f, "unsettled     {unsettled}; what is there was not read")?;
+            writeln!(f, "unsettled     {unsettled}; the final state was not read")?;
         }
         Ok(())
     }
@@ -198,7 +198,7 @@ impl fmt::Display for Report {
             let explained = self.verdict.explained;
             writeln!(
                 f,
-                "shown again   {explained} old versions, whose requests were done twice: nothing is lost by that"
+                "shown again   {explained} old versions, whose requests were done twice: no data is lost"
             )?;
         }
         self.findings(f)?;
@@ -207,7 +207,7 @@ impl fmt::Display for Report {
         let lost = self.verdict.lost.len();
         let summary = match (&self.unsettled, lost) {
             (Some(_), _) => format!("{acked} writes were acknowledged, and the cluster did not come to rest"),
-            (None, 0) => format!("all {acked} acknowledged writes are there, all homes hold the same"),
+            (None, 0) => format!("all {acked} acknowledged writes are there, all homes agree"),
             (None, _) => format!("{lost} of {acked} acknowledged writes were lost"),
         };
         write!(f, "verdict       {verdict}: {summary}")

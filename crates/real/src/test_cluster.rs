@@ -36,7 +36,7 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
         );
     }
     if scenario.listing.is_some() {
-        return unplayable("listing", "nobody lists anything of real nodes; leave it out".to_owned());
+        return unplayable("listing", "real runs do not support listings; leave it out".to_owned());
     }
     if scenario.cluster.last_write_wins {
         return unplayable(

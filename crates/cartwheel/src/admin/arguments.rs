@@ -19,7 +19,7 @@ pub fn grant(words: &[String], preposition: &str) -> Result<Grant, String> {
     let verb = if preposition == "to" { "grant" } else { "revoke" };
     let wrong = || {
         let what = format!("{verb} PERMISSION[,PERMISSION] on any|TYPE [BUCKET] {preposition} WHO[,WHO]");
-        format!("security {verb}: allowed is {what}, where WHO is a user, a group, or all")
+        format!("security {verb}: expected {what}, where WHO is a user, a group, or all")
     };
     let [permissions, on, scope @ .., to, who] = words else { return Err(wrong()) };
     if !on.eq_ignore_ascii_case("on") || !to.eq_ignore_ascii_case(preposition) {
@@ -40,7 +40,7 @@ pub fn role(name: &str, options: &[String]) -> Result<Role, String> {
         match option.split_once('=') {
             Some(("password", password)) => role.password_hash = Some(hash_password(password).to_string()),
             Some(("groups", groups)) => role.groups = Some(roles(groups).into_iter().collect()),
-            _ => return Err(format!("{option}: allowed are password=PASSWORD and groups=GROUP[,GROUP]")),
+            _ => return Err(format!("{option}: expected password=PASSWORD or groups=GROUP[,GROUP]")),
         }
     }
     Ok(role)
@@ -64,7 +64,7 @@ mod tests {
         assert_eq!((one.bucket_type.as_deref(), one.bucket.as_deref()), (Some("default"), Some("carts")));
         assert_eq!(grant("p on maps to all").expect("a sentence").bucket_type.as_deref(), Some("maps"));
         for wrong in ["p any to all", "p on any all", "p on a b c to all", "p on any from all"] {
-            assert!(grant(wrong).expect_err(wrong).contains("allowed is grant"), "{wrong}");
+            assert!(grant(wrong).expect_err(wrong).contains("expected grant"), "{wrong}");
         }
     }
 

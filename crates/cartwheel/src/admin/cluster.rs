@@ -56,7 +56,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
         Command::Status => return print_success(&show::status(&client.cluster().await?)),
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
-            let plan = client.plan().await?.plan.ok_or("nothing is prepared")?;
+            let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
             let request = CommitRequest { plan: Some(plan.plan) };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
             return print_success(&"Cluster changes committed");

@@ -132,13 +132,13 @@ async fn enable(client: &Client) -> Result<ExitCode, String> {
 
 fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
     let mut lines = vec![
-        "security is on, at every node that hears of it: plain HTTP is refused from now on, to operators, too; name https \
-         addresses with --node, and --ca"
+        "security is on: each node that learns of it refuses plain HTTP from now on, also for operators; use --node with an https \
+         address, and --ca"
             .to_owned(),
     ];
     if !without_https.is_empty() {
         let nodes = without_https.join(", ");
-        lines.push(format!("without an https address, so that nobody can ask them anything: {nodes}"));
+        lines.push(format!("these nodes cannot be queried, as they have no https address: {nodes}"));
     }
     match report.admins.as_slice() {
         [] => lines.push(
@@ -146,12 +146,12 @@ fn warnings(report: &SecurityReport, without_https: &[&str]) -> Vec<String> {
              granted cartwheel.admin"
                 .to_owned(),
         ),
-        admins => lines.push(format!("who may administer the cluster: {}", admins.join(", "))),
+        admins => lines.push(format!("these users may administer the cluster: {}", admins.join(", "))),
     }
     if report.admins.is_empty() || !without_https.is_empty() {
         lines.push(
-            "the way back: `enabled = false` in the file that `security` names in one node's configuration (start it again if \
-             it named none) lets everybody in at that node; there `security disable`, or grant what is missing \
+            "to regain access, set `enabled = false` in the file that `security` names in one node's configuration (restart the node if \
+             it named none); that node then admits everybody, so run `security disable` there, or grant what is missing \
              (docs/operate/users.md)"
                 .to_owned(),
         );
@@ -170,7 +170,7 @@ fn show(command: Command, report: &SecurityReport) -> Result<ExitCode, String> {
             if report.enabled != report.enabled_here {
                 let here = if report.enabled_here { "on" } else { "off" };
                 print_progress(&format!(
-                    "but security is {here} at the asked node: the security file in its configuration has priority"
+                    "but security is {here} at the queried node: the security file in its configuration has priority"
                 ));
             }
         }
@@ -302,17 +302,18 @@ mod tests {
     fn enabling_security_explains_how_to_regain_access() {
         let locked_out = warnings(&SecurityReport::default(), &["n1"]).join("\n");
         for expected in [
-            "plain HTTP is refused",
-            "nobody can ask them anything: n1",
+            "refuses plain HTTP",
+            "cannot be queried, as they have no https address: n1",
             "NOBODY may administer",
-            "the way back",
+            "to regain access",
         ] {
             assert!(locked_out.contains(expected), "{locked_out}");
         }
         let report = SecurityReport { admins: vec!["oscar".to_owned()], ..SecurityReport::default() };
         let fine = warnings(&report, &[]).join("\n");
         assert!(
-            fine.contains("who may administer the cluster: oscar") && !fine.contains("the way back"),
+            fine.contains("these users may administer the cluster: oscar")
+                && !fine.contains("to regain access"),
             "{fine}"
         );
     }

@@ -38,9 +38,9 @@ impl Authority {
     pub fn open(dir: &Path) -> Result<Self, String> {
         let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
         let pair = KeyPair::from_pem(&read(&key)?)
-            .map_err(|error| format!("{}: holds no private key: {error}", key.display()))?;
+            .map_err(|error| format!("{}: contains no private key: {error}", key.display()))?;
         let issuer = Issuer::from_ca_cert_pem(&read(&certificate)?, pair)
-            .map_err(|error| format!("{}: holds no authority: {error}", certificate.display()))?;
+            .map_err(|error| format!("{}: contains no CA certificate: {error}", certificate.display()))?;
         Ok(Self(issuer))
     }
 
@@ -84,7 +84,7 @@ fn new_params(common_name: &str, days: u32) -> CertificateParams {
 fn alternatives(name: &str, hosts: &[String]) -> Result<Vec<SanType>, String> {
     if !cartwheel_node::is_provable(name) {
         return Err(format!(
-            "no certificate can be for the node {name:?}; allowed are letters, digits, - and ."
+            "cannot issue a certificate for the node {name:?}; use only letters, digits, - and ."
         ));
     }
     let alternative = |host: &String| match host.parse::<IpAddr>() {
@@ -106,7 +106,7 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
     // Both files are checked before anything is written, because a new key is useless with an old certificate.
     for path in [&certificate_path, &key_path] {
         if path.exists() {
-            return Err(format!("{}: is there already; it is not written over", path.display()));
+            return Err(format!("{}: already exists, and is not overwritten", path.display()));
         }
     }
     write(&key_path, key, 0o600)?;
@@ -142,7 +142,7 @@ mod tests {
 
         let key = read(&files[1]).expect("there");
         let why = issue().expect_err("not twice");
-        assert!(why.ends_with("n1.pem: is there already; it is not written over"), "{why}");
+        assert!(why.ends_with("n1.pem: already exists, and is not overwritten"), "{why}");
         assert_eq!(read(&files[1]).expect("there"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
     }

@@ -42,7 +42,7 @@ impl Args {
         let Some(user) = &self.user else { return Ok(node) };
         // Without TLS, anybody on the network could read the password.
         if !node.uses_tls {
-            return Err(format!("{node}: passwords are only sent over https; name the node's https address"));
+            return Err(format!("{node}: passwords are only sent over https; use the node's https address"));
         }
         let password = std::env::var("CARTWHEEL_PASSWORD").unwrap_or_default();
         node.credentials = Some(format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))));

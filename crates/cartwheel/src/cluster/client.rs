@@ -65,9 +65,9 @@ impl FromStr for Client {
         let authority =
             authority.filter(|authority| authority.port_u16().is_some() && !authority.host().is_empty());
         let authority = authority.ok_or_else(|| {
-            format!("{text:?} names no node; allowed are http://HOST:PORT and https://HOST:PORT")
+            format!("{text:?} is not a node's URL; use http://HOST:PORT or https://HOST:PORT")
         })?;
-        let advice = "name a node that runs with --node URL or CARTWHEEL_NODE";
+        let advice = "select a running node with --node URL or CARTWHEEL_NODE";
         Ok(Self {
             authority,
             uses_tls,
@@ -123,7 +123,7 @@ impl Client {
         if !response.status().is_success() {
             return Err(self.failure(response));
         }
-        let unexpected = |error| format!("{self}: not an answer of this release: {error}");
+        let unexpected = |error| format!("{self}: this release cannot decode the response: {error}");
         serde_json::from_slice(response.body()).map_err(unexpected)
     }
 
@@ -142,10 +142,10 @@ impl Client {
                     .to_owned()
             }
             (_, 401) => {
-                "wants to know who asks; give --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
+                "requires authentication; give --user and CARTWHEEL_PASSWORD, or --certificate".to_owned()
             }
             (_, 403) => String::from_utf8_lossy(response.body()).into_owned(),
-            (_, 426) => "security is on; name its https address with --node, and --ca".to_owned(),
+            (_, 426) => "security is on; use --node with its https address, and --ca".to_owned(),
             (_, 503) if let Some(why) = one_line(response.body()) => why.to_owned(),
             _ => format!("answered {}; is it a node of Cartwheel?", response.status()),
         };
@@ -158,7 +158,7 @@ impl Client {
         let stream = stream.map_err(|error| format!("cannot connect: {error}"))?;
         match &self.tls {
             _ if !self.uses_tls => Ok(Box::new(stream)),
-            None => Err("whose certificates are to be believed? Say so with --ca FILE".to_owned()),
+            None => Err("https needs a trusted certificate authority: pass --ca FILE".to_owned()),
             Some(tls) => tls.connect(host, stream).await.map_err(|error| format!("TLS: {error}")),
         }
     }
@@ -178,7 +178,7 @@ impl Client {
         let response = async { Connection::new(stream).await?.send(request, RESPONSE_BYTES_MAX).await };
         response.await.map_err(|error| match error {
             Error::NoResponse(error) => format!("the connection broke: {error}"),
-            Error::Body(error) => format!("the answer broke off: {error}"),
+            Error::Body(error) => format!("the response was cut off: {error}"),
         })
     }
 }

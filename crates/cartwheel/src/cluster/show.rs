@@ -24,17 +24,17 @@ pub fn status(cluster: &ClusterReport) -> String {
     let with_old_ring: Vec<&str> =
         cluster.members.iter().filter(has_old_ring).map(|member| member.name.as_str()).collect();
     if !with_old_ring.is_empty() {
-        lines.push(format!("not known to have kept this state of the ring yet: {}", with_old_ring.join(" ")));
+        lines.push(format!("these members have not confirmed this ring yet: {}", with_old_ring.join(" ")));
     }
     let joining = cluster.members.iter().filter(|member| member.status == "joining");
     let waiting = joining.filter(|member| !is_staged(cluster, &member.name));
     lines.extend(waiting.map(|member| {
         let name = &member.name;
-        format!("{name} waits to be let in: cartwheel cluster join {}, then plan and commit", quoted(name))
+        format!("{name} is waiting to join: cartwheel cluster join {}, then plan and commit", quoted(name))
     }));
     if !cluster.staged.is_empty() {
         lines.push(staged_changes(&cluster.staged));
-        lines.push("see what that moves: cartwheel cluster plan".to_owned());
+        lines.push("to see which partitions would move: cartwheel cluster plan".to_owned());
     }
     lines.join("\n")
 }
@@ -59,7 +59,7 @@ pub fn headline(cluster: &ClusterReport) -> String {
 
 fn staged_changes(changes: &[ChangeReport]) -> String {
     let lines: Vec<String> = changes.iter().map(|change| format!("  {}", staged_change(change))).collect();
-    format!("prepared:\n{}", lines.join("\n"))
+    format!("staged:\n{}", lines.join("\n"))
 }
 
 fn staged_change(change: &ChangeReport) -> String {
@@ -72,7 +72,7 @@ fn staged_change(change: &ChangeReport) -> String {
         ChangeKind::Join => format!("{node} joins, weight {weight}{zone}"),
         ChangeKind::Set => format!("{node} gets weight {weight}{zone}"),
         ChangeKind::Leave => format!("{node} leaves"),
-        ChangeKind::Remove => format!("{node}, dead, is removed for ever"),
+        ChangeKind::Remove => format!("{node} is removed permanently, as dead"),
         ChangeKind::Replace if change.dead => format!("{with} takes the place of {node}, which is dead"),
         ChangeKind::Replace => format!("{with} takes the place of {node}, which leaves"),
     }
@@ -101,8 +101,8 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     }
     lines.extend(alive_but_removed.iter().map(|name| {
         format!(
-            "warning: {name} is alive, and what only it has would be lost with it: \
-             `leave` or `replace` without `dead` gives that away first; clear forgets what is prepared"
+            "warning: {name} is alive, and data that only it holds would be lost: `leave`, or `replace` without `dead`, hands that data \
+             over first; `clear` discards the staged changes"
         )
     }));
     lines.push(format!("plan {}", plan.plan));
@@ -115,8 +115,8 @@ pub fn admin_response(response: &AdminAnswer, alive_but_removed: &[String]) -> S
         (Some(planned), _) => {
             format!("{}\ncommit it: cartwheel cluster commit", plan(planned, alive_but_removed))
         }
-        (None, Some(problem)) => format!("{staged}\nit cannot be committed like that: {}", problem.message),
-        (None, None) if response.staged.is_empty() => "nothing is prepared".to_owned(),
+        (None, Some(problem)) => format!("{staged}\nthese changes cannot be committed: {}", problem.message),
+        (None, None) if response.staged.is_empty() => "no changes are staged".to_owned(),
         (None, None) => staged,
     }
 }
@@ -150,8 +150,7 @@ pub fn hints(survey: &Survey) -> String {
             table.row(&[&node.name, &hint.home, &hint.keys, &hint.bytes]);
         }
     }
-    let found =
-        if table.is_empty() { "nobody keeps anything for another".to_owned() } else { table.to_string() };
+    let found = if table.is_empty() { "no node stores any hints".to_owned() } else { table.to_string() };
     with_unreachable_nodes(found, &survey.nodes)
 }
 

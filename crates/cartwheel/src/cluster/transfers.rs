@@ -86,7 +86,7 @@ impl Transfers {
 pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
     if watch {
         let last = wait_until_finished(client).await?;
-        return print_result(json, &last, |_| format!("nothing moves any more; epoch {}", last.epoch));
+        return print_result(json, &last, |_| format!("all transfers have finished; epoch {}", last.epoch));
     }
     let survey = survey(client).await?;
     print_result(json, &Transfers::from_survey(&survey), |transfers| {
@@ -101,7 +101,7 @@ fn table(transfers: &Transfers) -> Table {
         "status",
         "fetched",
         "to compare",
-        "to look through",
+        "to scan",
         "records given",
         "records/s at most",
     ]);
@@ -123,7 +123,7 @@ async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
         if bars.all.is_hidden() && last_printed.as_ref() != Some(&now) {
             let (Transfers { phase, epoch, all, done, .. }, open) = (&now, now.handoff_open());
             print_progress(&format!(
-                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to look through"
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan"
             ));
             last_printed = Some(now.clone());
         }
@@ -147,7 +147,7 @@ impl ProgressBars {
         let all = MultiProgress::new();
         let bar = |template: &str| all.add(progress_bar(Some(0), template));
         let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}  {msg}");
-        let handoff_bar = bar("looked through        {bar:40} {pos}/{len}");
+        let handoff_bar = bar("scanned               {bar:40} {pos}/{len}");
         Self { all, fetches_bar, handoff_bar }
     }
 

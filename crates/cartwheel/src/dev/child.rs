@@ -47,7 +47,7 @@ impl Child {
         exits.spawn(async move {
             let how = match child.wait().await {
                 Ok(status) => format!("ended with {status}"),
-                Err(error) => format!("cannot be waited for: {error}"),
+                Err(error) => format!("has an unknown exit status: {error}"),
             };
             Exit { index, pid, how }
         });

@@ -84,7 +84,7 @@ impl Node {
         let ports = port.and_then(|http| Some((http.checked_sub(PB_OFFSET)?, http, http.checked_add(1)?)));
         let (pb, http, peer) = ports.ok_or_else(|| {
             format!(
-                "--http-port {http_port}: allowed is what is at least {} and leaves room for node {} (steps of {PORT_STEP})",
+                "--http-port {http_port}: the port must be at least {} and leave room for node {} (steps of {PORT_STEP})",
                 PB_OFFSET + 1,
                 index + 1
             )
@@ -168,7 +168,7 @@ pub fn add(dir: &Path) -> Result<(Node, SocketAddr), String> {
         return Err(refusal(dir, "there is no cluster; name the directory of your `cartwheel dev`"));
     }
     if existing == NODES_MAX {
-        let why = format!("holds {existing} nodes; allowed are 1..={} to add one", NODES_MAX - 1);
+        let why = format!("holds {existing} nodes; a node can only be added to 1 to {} nodes", NODES_MAX - 1);
         return Err(refusal(dir, &why));
     }
     let file = load(&first)?;

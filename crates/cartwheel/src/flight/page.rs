@@ -30,14 +30,15 @@ pub(super) fn head(
         all.iter().filter_map(|replayed| Some((replayed, replayed.outcome.difference.as_ref()?)));
     let differences = differences.map(|(replayed, difference)| {
         let (name, boot) = (&replayed.boot.origin.name, replayed.boot.origin.boot);
-        let index = difference.index.map_or_else(|| "its birth".into(), |index| format!("input {index}"));
+        let index = difference.index.map_or_else(|| "its start".into(), |index| format!("input {index}"));
         recordings.with_node_names(&format!("{name} boot {boot}, {index}: {}", difference.input))
     });
     let mut differences: Vec<String> = differences.collect();
     if !differences.is_empty() {
         differences.push(AFTER_DIFFERENCE.to_owned());
     }
-    let left_out = format!("{} earlier events; --since, --until and --key choose", merged.left_out);
+    let left_out =
+        format!("{} earlier events; select events with --since, --until and --key", merged.left_out);
     let findings = [
         ("Outputs differ", differences),
         ("What is missing", all.iter().flat_map(|replayed| replayed.outcome.notes.clone()).collect()),
@@ -52,7 +53,8 @@ pub(super) fn head(
     });
     PageHead {
         title: format!("Flight of {names}"),
-        about: "Recorded by the nodes themselves and re-executed in the core; clients are shown as their nodes heard and answered them."
+        about: "Recorded by the nodes themselves and re-executed in the core; client requests are shown as the nodes received and \
+         answered them."
             .into(),
         facts,
         verdict: if is_red { "red" } else { "green" }.into(),
@@ -65,13 +67,13 @@ pub(super) fn head(
 
 fn clocks(nodes: &[String], merged: &MergedTrace) -> Vec<String> {
     if merged.is_contradictory {
-        return vec!["some messages are shown as heard before they were sent: clocks have jumped".into()];
+        return vec!["some messages are shown as received before they were sent: clocks have jumped".into()];
     }
     let shifted = nodes.iter().zip(&merged.offsets_ns).filter(|(_, offset)| **offset > 0);
     let line = |(name, offset): (&String, &u64)| {
         let (us, ns) = (offset / 1_000, offset % 1_000);
         format!(
-            "{name} is shown {us}.{ns:03} µs later than by its clock: it heard messages before they were sent"
+            "{name} is shown {us}.{ns:03} µs later than by its clock: it received messages before they were sent"
         )
     };
     shifted.map(line).collect()

@@ -11,7 +11,7 @@ const CHARS_MAX: usize = 400;
 
 /// An explanation of what the user sees of a boot after the first difference.
 pub(super) const AFTER_DIFFERENCE: &str =
-    "this release executes the inputs differently; from there on, you see what it makes of them";
+    "this release executes the inputs differently; from there on, the results of the replay are shown";
 
 pub(super) fn summary(recordings: &Recordings, all: &[ReplayedBoot]) -> String {
     let end_ns = all.iter().map(|replayed| replayed.ends_ns).max().unwrap_or(0);
@@ -59,13 +59,13 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
     let mut add_detail = |detail: &str| lines.push(format!("              {detail}"));
     outcome.notes.iter().for_each(|note| add_detail(note));
     if let Some(difference) = &outcome.difference {
-        let index = difference.index.map_or_else(|| "its birth".to_owned(), |index| format!("input {index}"));
+        let index = difference.index.map_or_else(|| "its start".to_owned(), |index| format!("input {index}"));
         let at = seconds(begins_ns + difference.now.monotonic.since(boot.since.monotonic).as_nanos() as u64);
         add_detail(&format!("the first difference is at {index}, {at}: {}", truncate(&difference.input)));
         let count = difference.outputs.len();
         let outputs = if count == 0 { "nothing".into() } else { counted(count, "output") };
         add_detail(&format!(
-            "what was wanted then is not recorded, but its digest is another; now it is {outputs}"
+            "only a digest of the original outputs is recorded, and it differs; the replay gives {outputs}"
         ));
         for output in difference.outputs.iter().take(OUTPUTS_LISTED_MAX) {
             add_detail(&format!("  {}", truncate(output)));
@@ -74,9 +74,9 @@ fn describe_boot(lines: &mut Vec<String>, replayed: &ReplayedBoot, is_listed: bo
     }
     if let Some(index) = outcome.panicked {
         let what = if outcome.is_cut_short {
-            "the core panics at it again, as it did when this recording ended"
+            "the core panics on this input again, as it did when this recording ended"
         } else {
-            "the core PANICS at it, as it did not when this was recorded"
+            "the core PANICS on this input, but did not in the recorded run"
         };
         add_detail(&format!("input {index}: {what}"));
     }

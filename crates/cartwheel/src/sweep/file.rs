@@ -20,9 +20,7 @@ impl Format {
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("parquet") => Ok(Self::Parquet),
             Some("csv") => Ok(Self::Csv),
-            _ => {
-                Err(format!("{}: the name does not say the format; allowed: .parquet, .csv", path.display()))
-            }
+            _ => Err(format!("{}: the file extension is unknown; allowed: .parquet, .csv", path.display())),
         }
     }
 }
@@ -73,5 +71,5 @@ pub fn read(path: &Path) -> Result<Frame, String> {
 }
 
 fn already_exists(path: &Path) -> String {
-    format!("{}: there is such a file already; --force replaces it", path.display())
+    format!("{}: the file already exists; --force replaces it", path.display())
 }

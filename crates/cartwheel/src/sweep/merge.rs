@@ -89,7 +89,7 @@ fn common_metadata(inputs: &[Input]) -> Result<Metadata, String> {
             // An error message has a single line, so it cannot contain the scenario.
             let how = if here.contains('\n') { String::new() } else { format!(" ({here}; {there})") };
             let (first, other) = (first.path.display(), other.path.display());
-            return Err(format!("{first} and {other}: of different sweeps: {name}{how}"));
+            return Err(format!("{first} and {other} come from different sweeps: {name}{how}"));
         }
     }
     Ok(first.frame.metadata.clone())
@@ -182,7 +182,7 @@ mod tests {
         assert_eq!(wrong(vec![shard(&[0], "x"), shard(&[0], "x")]), "a and b: both have run 0");
         assert_eq!(
             wrong(vec![shard(&[0], "x"), shard(&[1], "y")]),
-            "a and b: of different sweeps: cartwheel.command (x; y)"
+            "a and b come from different sweeps: cartwheel.command (x; y)"
         );
         assert_eq!(wrong(vec![shard(&[0], "x"), texts("run\n1\n")]), "a and b differ: b has no column `w`");
         assert_eq!(

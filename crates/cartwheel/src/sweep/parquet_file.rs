@@ -83,7 +83,7 @@ fn write_column<'a>(
             let values: Vec<ByteArray> = cells.filter_map(Cell::as_str).map(ByteArray::from).collect();
             writer.write_batch(&values, levels, None)?;
         }
-        _ => return Err(ParquetError::General("a column of no kind of ours".into())),
+        _ => return Err(ParquetError::General("a column has an unsupported type".into())),
     }
     column.close()
 }
@@ -127,5 +127,5 @@ fn cell(name: &str, field: &Field) -> Result<Cell, ParquetError> {
 }
 
 fn unsupported_type(name: &str) -> ParquetError {
-    ParquetError::General(format!("column {name} is of no kind that a sweep writes"))
+    ParquetError::General(format!("column {name} has a type that no sweep writes"))
 }

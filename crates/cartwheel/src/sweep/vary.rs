@@ -145,7 +145,7 @@ fn child<'a>(value: &'a mut Value, step: &Step) -> Option<&'a mut Value> {
 }
 
 fn steps(path: &str) -> Result<Vec<Step>, String> {
-    let invalid = || format!("`{path}` is no path; allowed: such as r, network.loss, fault[0].crash.node");
+    let invalid = || format!("`{path}` is not a path; use one such as r, network.loss, fault[0].crash.node");
     let mut steps = Vec::new();
     for part in path.split('.') {
         let (key, indices) = part.split_at(part.find('[').unwrap_or(part.len()));
@@ -160,7 +160,7 @@ fn steps(path: &str) -> Result<Vec<Step>, String> {
         }
     }
     match &steps[..] {
-        [Step::Key(key)] if key == "seed" => Err("allowed: anything but seed; --seeds says the seeds".into()),
+        [Step::Key(key)] if key == "seed" => Err("allowed: anything but seed; --seeds sets the seeds".into()),
         [Step::Key(key)] if !TOP_LEVEL_KEYS.contains(&key.as_str()) => {
             Ok(vec![Step::Key("cluster".into()), Step::Key(key.clone())])
         }
@@ -176,7 +176,7 @@ fn range(text: &str) -> Result<Option<Vec<Value>>, String> {
     let end = to.saturating_add(i64::from(is_inclusive));
     if !(1..=RANGE_MAX).contains(&end.saturating_sub(from)) {
         return Err(format!(
-            "{text} is no range of 1 to {RANGE_MAX} numbers; allowed: such as 1..4 (1, 2, 3) or 1..=3"
+            "{text} is not a range of 1 to {RANGE_MAX} numbers, such as 1..4 (1, 2, 3) or 1..=3"
         ));
     }
     Ok(Some((from..end).map(Value::Integer).collect()))
@@ -201,7 +201,7 @@ fn value(text: &str) -> Result<Value, String> {
         Some(value) => Ok(value),
         // Accept durations and words without the quotes that TOML requires.
         None if !text.contains(['"', '\'', '{', '}', '[', ']', '\n']) => Ok(Value::String(text.to_owned())),
-        None => Err(format!("`{text}` is no value; allowed: as TOML has them, or bare words and durations")),
+        None => Err(format!("`{text}` is not a value; allowed: TOML values, bare words and durations")),
     }
 }
 

@@ -114,7 +114,10 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
         };
         let refused = restore(&[]);
         assert_eq!(refused.status.code(), Some(2));
-        assert!(String::from_utf8_lossy(&refused.stderr).contains("--as trial makes another"), "{refused:?}");
+        assert!(
+            String::from_utf8_lossy(&refused.stderr).contains("--as trial restores it as a new cluster"),
+            "{refused:?}"
+        );
         let restored = restore(&["--as", "trial"]);
         assert!(restored.status.success(), "{restored:?}");
     }

@@ -279,9 +279,9 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
         cartwheel().args(after("start it with:")).stderr(Stdio::null()).spawn().expect("the binary");
     let http = SocketAddr::from(([127, 0, 0, 1], port + 30));
     wait_until("n4 may be let in", || {
-        cartwheel().args(after("then let it in with:")).output().expect("the binary").status.success()
+        cartwheel().args(after("then stage its join:")).output().expect("the binary").status.success()
     });
-    for step in ["see what would move:", "and make it so with:"] {
+    for step in ["see what would move:", "and commit the plan:"] {
         let done = cartwheel().args(after(step)).output().expect("the binary");
         assert!(done.status.success(), "{step} {done:?}");
     }

@@ -48,5 +48,5 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
     let mut own = get(cluster.http(2), &format!("{KEPT}?r=1")).expect("answered").values();
     own.sort_unstable();
     assert_eq!(own, ["eggs", "milk"]);
-    assert!(cluster.nodes[2].log().contains("lacks writes that it had at start 2, as peers know"));
+    assert!(cluster.nodes[2].log().contains("lacks writes that, according to its peers, it had at start 2"));
 }

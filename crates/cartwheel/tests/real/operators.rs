@@ -34,7 +34,7 @@ fn refused_commands_print_one_line_with_a_solution() {
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
     assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; give --weight, --zone or both");
-    assert_refused(node.cluster_command(&["commit"]), 1, "nothing is prepared");
+    assert_refused(node.cluster_command(&["commit"]), 1, "no changes are staged");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");
     assert_refused(output, 1, "cannot connect");
@@ -81,7 +81,8 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
     wait_until("the cluster is founded", || node.get_page::<ClusterReport>("cluster").serves);
     let output = node.cluster_command_output(&["leave", "n2"]);
     assert!(
-        output.contains("it cannot be committed like that: 2 members would be left; allowed: at least 3 (n)"),
+        output
+            .contains("these changes cannot be committed: 2 members would be left; allowed: at least 3 (n)"),
         "{output}"
     );
     let staged = || node.get_page::<ClusterReport>("cluster").staged;
@@ -100,7 +101,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
 
     node.cluster_command_output(&["set", "n2", "--weight", "3"]);
     let stale = node.cluster_command(&["commit", "--plan", &plan.plan]);
-    assert_refused(stale, 1, "is not what is prepared");
+    assert_refused(stale, 1, "the staged plan is");
     let committed = node.cluster_command_output(&["commit"]);
     assert!(committed.contains("n2 gets weight 3") && committed.contains("committed"), "{committed}");
     node.cluster_command_output(&["transfers", "--watch"]);

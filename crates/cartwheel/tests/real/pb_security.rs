@@ -99,9 +99,11 @@ fn wrong_passwords_and_early_requests_end_the_connection() {
         assert_eq!(log_in(&mut client, user, password), Err("Authentication failed".to_owned()));
     }
     assert!(client.has_hung_up());
-    for logged in
-        ["wrong password of user \"alice\"", "unknown user \"mallory\"", "no certificate, which user \"bob\""]
-    {
+    for logged in [
+        "wrong password of user \"alice\"",
+        "unknown user \"mallory\"",
+        "user \"bob\" needs a certificate, but sent none",
+    ] {
         wait_until(&format!("{logged:?} is logged"), || node.log().replace('\\', "").contains(logged));
     }
 
@@ -153,7 +155,7 @@ fn a_connection_ends_when_the_password_of_its_user_changes() {
     });
     assert_eq!(result, Err("Security is enabled, please authenticate first".to_owned()));
     assert!(alice.has_hung_up());
-    let reason = "user \"alice\" has another password by now than it came in with";
+    let reason = "the password of user \"alice\" has changed since the login";
     wait_until("it is logged", || node.log().replace('\\', "").contains(reason));
     assert_eq!(bob.ask_bare(code::PING_REQ), Ok(code::PING_RESP), "nothing of his has changed");
     let mut alice = connect_with_tls(pb, &Tls::new(&authority, None));

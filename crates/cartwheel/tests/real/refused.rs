@@ -65,7 +65,10 @@ fn the_number_of_partitions_cannot_be_changed() {
     assert!(node.terminate().success());
     let good = std::fs::read_to_string(node.config()).expect("written");
     std::fs::write(node.config(), good.replace("partitions = 16", "partitions = 32")).expect("written");
-    assert_contains_all(&start_error(&node), &["partitions = 32", "founded with partitions = 16, for ever"]);
+    assert_contains_all(
+        &start_error(&node),
+        &["partitions = 32", "founded with partitions = 16, which cannot change"],
+    );
 }
 
 #[test]

@@ -95,7 +95,7 @@ fn users_can_only_do_what_they_have_permissions_for() {
         (&anybody, "GET", path, None, 401, "no credentials"),
         (&anybody, "GET", path, Some("alice:bread"), 401, "wrong password of user \"alice\""),
         (&anybody, "GET", path, Some("mallory:milk"), 401, "unknown user \"mallory\""),
-        (&anybody, "GET", path, Some("bob:milk"), 401, "no certificate, which user \"bob\" needs here"),
+        (&anybody, "GET", path, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
         (
             &anybody,
             "DELETE",
@@ -158,7 +158,7 @@ fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let (done, shown) = status(Some("oscar"), "milk");
     assert!(done && shown.contains("n1"), "{shown}");
     let (done, why) = status(None, "milk");
-    assert!(!done && why.contains("wants to know who asks"), "{why}");
+    assert!(!done && why.contains("requires authentication"), "{why}");
     let (done, why) = status(Some("oscar"), "bread");
     assert!(!done && why.contains("refused this user, or the password"), "{why}");
     let (done, why) = status(Some("alice"), "milk");
@@ -168,7 +168,7 @@ fn operators_authenticate_with_a_password_and_grants_can_change_at_runtime() {
     let before = std::fs::read_to_string(&file).expect("written");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"nobody\"]")).expect("written");
     wait_until("the mistake is logged", || {
-        node.log().replace('\\', "").contains("grant.to: \"nobody\" is not known here")
+        node.log().replace('\\', "").contains("grant.to: \"nobody\" is unknown")
     });
     assert!(status(Some("oscar"), "milk").0, "the old grants are kept");
     std::fs::write(&file, before.replace("to = [\"oscar\"]", "to = [\"alice\"]")).expect("written");

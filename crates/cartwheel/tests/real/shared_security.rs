@@ -76,7 +76,8 @@ fn users_are_shared_by_all_nodes_survive_restarts_and_operators_are_warned_befor
     run_security(n1, &["grant", "cartwheel.admin", "on", "any", "to", "oscar"]);
     let warned = run_security(n1, &["enable"]);
     assert!(
-        warned.contains("plain HTTP is refused") && warned.contains("who may administer the cluster: oscar"),
+        warned.contains("refuses plain HTTP")
+            && warned.contains("these users may administer the cluster: oscar"),
         "{warned}"
     );
     for (node, _) in &nodes {

@@ -64,7 +64,7 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
     let strangers = [
         (
             configure_node(&dir, "test", "alien", n1, &tls_config("alien")),
-            "certificate is of an authority that is not trusted here",
+            "certificate was issued by an untrusted authority",
             "does not trust the authority of our certificate",
         ),
         (
@@ -74,15 +74,15 @@ fn a_cluster_with_tls_rejects_unknown_peers_and_both_sides_log_the_reason() {
         ),
         (
             configure_node(&dir, "test", "liar", n1, &tls_config("n9")),
-            "a certificate that is not for \"liar\" called as \"liar\"",
-            "a certificate that is not for \"liar\" called as \"liar\"",
+            "the caller has no certificate for \"liar\", but claims to be \"liar\"",
+            "the caller has no certificate for \"liar\", but claims to be \"liar\"",
         ),
         (
             configure_node(&dir, "bank", "bank", n1, &tls_config("bank")),
             "cluster \"bank\" called cluster \"test\"",
             "cluster \"bank\" called cluster \"test\"",
         ),
-        (configure_node(&dir, "test", "plain", n1, ""), "speaks no TLS", "speaks TLS; there is no [tls]"),
+        (configure_node(&dir, "test", "plain", n1, ""), "does not use TLS", "speaks TLS; there is no [tls]"),
     ];
     for (mut stranger, here, there) in strangers {
         stranger.spawn();

@@ -46,7 +46,7 @@ fn tables_of_different_sweeps_are_refused() {
         merge(&["a.parquet", "b.parquet"]),
         "a.parquet and b.parquet differ: b.parquet has no column `r`"
     );
-    assert!(merge(&["a.parquet", "c.parquet"]).contains("of different sweeps: cartwheel.command"));
+    assert!(merge(&["a.parquet", "c.parquet"]).contains("come from different sweeps: cartwheel.command"));
     assert_eq!(merge(&["a.parquet", "a.parquet"]), "a.parquet and a.parquet: both have run 0");
     assert!(merge(&["d.parquet"]).starts_with("d.parquet: cannot read it: "));
     assert!(merge(&["e.parquet"]).starts_with("e.parquet: cannot read it: "));

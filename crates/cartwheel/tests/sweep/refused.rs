@@ -31,7 +31,7 @@ fn the_file_name_must_determine_the_format() {
     let here = directory.path();
     assert_eq!(
         run_refused(here, &["small.toml", "-o", "all.xlsx"]),
-        "all.xlsx: the name does not say the format; allowed: .parquet, .csv"
+        "all.xlsx: the file extension is unknown; allowed: .parquet, .csv"
     );
     assert!(
         run_refused(here, &["small.toml", "-o", "nowhere/all.csv"]).contains("there is no directory nowhere")
@@ -50,7 +50,7 @@ fn existing_files_are_replaced_only_with_force() {
     let here = directory.path();
     std::fs::write(here.join("all.csv"), "precious").unwrap();
     let again = [&["small.toml"], &SIX_RUNS[..], &["-o", "all.csv"]].concat();
-    assert_eq!(run_refused(here, &again), "all.csv: there is such a file already; --force replaces it");
+    assert_eq!(run_refused(here, &again), "all.csv: the file already exists; --force replaces it");
     assert_eq!(read_file(here, "all.csv"), b"precious");
     run_six(here, &["-o", "all.csv", "--force"]);
     assert!(read_file(here, "all.csv").starts_with(b"run,r,seed,"));

@@ -37,7 +37,7 @@ impl TestNode {
             }
         });
         let node = Self { runtime: Some(runtime), running, stop };
-        starting.await.unwrap_or_else(|_| Err("it broke down at the start".to_owned()))?;
+        starting.await.unwrap_or_else(|_| Err("it crashed during startup".to_owned()))?;
         Ok(node)
     }
 

@@ -30,13 +30,13 @@ impl ConfigFile {
         check_name("node", &self.node)?;
         if self.members.is_empty() {
             return Err(
-                "member: nobody is named; name the founders, or to a newcomer a member that runs".into()
+                "member: none is listed; list the founders or, for a new node, a running member".into()
             );
         }
         let mut names: Vec<&str> = self.members.iter().map(|member| member.name.as_str()).collect();
         names.sort_unstable();
         match names.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(format!("member.name: {:?} is named twice; each may be there once", pair[0])),
+            Some(pair) => Err(format!("member.name: {:?} is listed twice; names must be unique", pair[0])),
             None => Ok(()),
         }
     }
@@ -48,7 +48,7 @@ impl ConfigFile {
             // With port 0, the operating system chooses a free port.
             let Some(address) = address.filter(|address| address.port() != 0) else { continue };
             if let Some((other, _)) = listeners[..index].iter().find(|(_, other)| *other == Some(address)) {
-                return Err(format!("{key}: {address} is {other}'s already; each needs its own"));
+                return Err(format!("{key}: {address} is already used by {other}; choose another address"));
             }
         }
         Ok(())
@@ -59,15 +59,15 @@ impl ConfigFile {
         let mut addresses: Vec<&Endpoint> = self.members.iter().map(|member| &member.peer).collect();
         addresses.sort_unstable();
         if let Some(pair) = addresses.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(format!("member.peer: {} is named twice; each node has its own", pair[0]));
+            return Err(format!("member.peer: {} is listed twice; each node needs its own address", pair[0]));
         }
         let own = self.members.iter().find(|member| member.name == self.node);
         match (own.map(|own| &own.peer), &self.advertise) {
             (Some(own), Some(advertise)) if advertise != own => Err(format!(
-                "advertise: {advertise} is not where the members call this node; allowed is {own} (its member.peer)"
+                "advertise: {advertise} is not the address that members use for this node; use {own} (its member.peer)"
             )),
             (Some(own), None) if own.port() != self.peer.port() => Err(format!(
-                "peer: {} is not where the others call this node; allowed is port {} (or say advertise)",
+                "peer: {} is not the address that members use for this node; use port {}, or set advertise",
                 self.peer,
                 own.port()
             )),
@@ -81,7 +81,7 @@ impl ConfigFile {
         let own = self.advertise.clone().unwrap_or_else(|| self.peer.into());
         let Some(member) = self.members.iter().find(|member| member.peer == own) else { return Ok(()) };
         let (node, name) = (&self.node, &member.name);
-        Err(format!("peer: {own} is the member {name:?}'s; {node:?}, not among the members, needs its own"))
+        Err(format!("peer: {own} belongs to member {name:?}; {node:?} is not a member and needs its own"))
     }
 
     fn check_web_origins(&self) -> Result<(), String> {
@@ -197,7 +197,7 @@ fn check_name(key: &str, name: &str) -> Result<(), String> {
     match name {
         "" => Err(format!("{key}: must not be empty")),
         _ if name.len() > NAME_BYTES_MAX => {
-            Err(format!("{key}: {} bytes are too long; allowed are {NAME_BYTES_MAX}", name.len()))
+            Err(format!("{key}: {} bytes are too many; the limit is {NAME_BYTES_MAX}", name.len()))
         }
         _ => Ok(()),
     }

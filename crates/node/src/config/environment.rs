@@ -89,7 +89,7 @@ fn override_setting(table: &mut Table, name: &str, value: Value) -> Result<(), S
     let mut inner = table;
     for name in tables {
         let entry = inner.entry(name).or_insert_with(|| Value::Table(Table::new()));
-        inner = entry.as_table_mut().ok_or_else(|| format!("{name} is no table"))?;
+        inner = entry.as_table_mut().ok_or_else(|| format!("{name} is not a table"))?;
     }
     inner.insert(key.to_owned(), value);
     Ok(())
@@ -166,7 +166,7 @@ mod tests {
         for (name, value, words) in [
             ("CARTWHEEL_SET_PARTITION", "8", "unknown field `partition`"),
             ("CARTWHEEL_SET_PARTITIONS", "many", "partitions: invalid type: string \"many\""),
-            ("CARTWHEEL_SET_HTTP__PORT", "1", "http is no table"),
+            ("CARTWHEEL_SET_HTTP__PORT", "1", "http is not a table"),
         ] {
             let why = override_with(&[(name, value)]).expect_err("refused");
             assert!(

@@ -67,7 +67,7 @@ impl ConfigFile {
                 return Err("https: needs a [client_tls] with certificate and key".to_owned());
             }
             (None, Some(_)) if self.pb.is_none() => {
-                return Err("client_tls: nobody is answered with it; say where with https or pb".to_owned());
+                return Err("client_tls: no listener uses it; set https or pb".to_owned());
             }
             _ => {}
         }
@@ -78,7 +78,7 @@ impl ConfigFile {
         for (key, name) in named.chain([("node", &self.node)]) {
             if !is_provable(name) {
                 return Err(format!(
-                    "{key}: no certificate can be for {name:?}; with [tls] allowed are DNS names: letters, digits, - and ."
+                    "{key}: a certificate cannot name {name:?}; [tls] requires DNS names: letters, digits, - and ."
                 ));
             }
         }

@@ -29,7 +29,7 @@ pub(super) fn check(head: &Parts, proof: &Proof, allowed_origins: &[WebOrigin]) 
         if !page.parse().is_ok_and(is_allowed) {
             let text = "A web page from elsewhere may change nothing here: web_origins in the node's configuration names \
                         those that may.\n";
-            let reason = format!("a web page from elsewhere asked for it: {page:?}");
+            let reason = format!("the request's origin is not in web_origins: {page:?}");
             return Err(Denial { refusal: Refusal::Forbidden(text.to_owned()), reason });
         }
     }

@@ -46,20 +46,20 @@ impl ReportCollector {
         let Self(it) = self;
         let flag = |holds: bool| u64::from(holds) as f64;
         let version = vec![("version", env!("CARGO_PKG_VERSION").to_owned())];
-        out.family("build_info", "1; which release this is", [(version, ConstGauge::new(1.0))])?;
+        out.family("build_info", "Always 1; the labels give the release", [(version, ConstGauge::new(1.0))])?;
         out.family(
             "member_info",
-            "1; how this node stands in its cluster, and the state of the ring that it goes by",
+            "Always 1; the labels give this node's member status and the state of its ring",
             [(vec![("status", it.member.clone()), ("ring", it.ring.clone())], ConstGauge::new(1.0))],
         )?;
         for (name, help, value) in [
             ("serves", SERVES_HELP, flag(it.serves)),
-            ("membership_idle", "Whether members and ring are as they will stay", flag(it.membership_idle)),
+            ("membership_idle", "Whether members and ring have no pending changes", flag(it.membership_idle)),
             ("boot", "How often its data directory was opened", it.about.boot as f64),
             ("requests_running", "Requests being coordinated or forwarded", it.requests_running as f64),
             ("storage_operations_running", "Storage operations in flight", it.storage_in_flight as f64),
-            ("peers_suspected", "Peers for which others stand in", it.suspected.len() as f64),
-            ("peers_down", "Members that all together hold to be dead", it.down.len() as f64),
+            ("peers_suspected", "Peers that are suspected to be down", it.suspected.len() as f64),
+            ("peers_down", "Members that the cluster considers dead", it.down.len() as f64),
         ] {
             out.gauge(name, help, value)?;
         }
@@ -71,7 +71,7 @@ impl ReportCollector {
             )?;
             out.gauge(
                 "foreground_p99_seconds",
-                "99th percentile of what requests of clients waited for at a replica",
+                "99th percentile of the time that client requests waited at a replica",
                 background.foreground_p99_us as f64 / 1e6,
             )?;
         }
@@ -84,7 +84,7 @@ impl ReportCollector {
         let keys = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.keys as f64)));
         out.family("hints", "Keys kept for another node", keys)?;
         let bytes = it.hints.iter().map(|hint| (home(&hint.home), ConstGauge::new(hint.bytes as f64)));
-        out.family("hints_bytes", "Bytes of their values", bytes)?;
+        out.family("hints_bytes", "Bytes of the values kept for another node", bytes)?;
         for (name, help, value) in [
             ("handoff_partitions_open", "Partitions that may hold what belongs elsewhere", it.handoff_open),
             (
@@ -97,7 +97,7 @@ impl ReportCollector {
                 "Partitions whose hash trees are still to be built since the start",
                 it.trees_missing,
             ),
-            ("fetches_open", "Comparisons to be made to fetch what it should hold", it.fetches),
+            ("fetches_open", "Comparisons still needed to fetch missing data", it.fetches),
         ] {
             out.gauge(name, help, value as f64)?;
         }

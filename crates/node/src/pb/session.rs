@@ -72,7 +72,7 @@ impl<'a> Session<'a> {
                 NextAction::End(end) => return end,
                 // Data that arrived before the handshake is not protected by TLS, and could come from anybody.
                 NextAction::StartTls if !incoming.is_empty() => {
-                    return ConnectionEnd::Rejected("bytes between STARTTLS and TLS".to_owned());
+                    return ConnectionEnd::Rejected("data arrived between STARTTLS and TLS".to_owned());
                 }
                 NextAction::StartTls => match self.client.start_tls(self.tls, stream.into_inner()).await {
                     Ok(tls_stream) => stream = WriteTimeoutStream::new(tls_stream, api.bodies.timeout),
@@ -107,11 +107,11 @@ impl<'a> Session<'a> {
                 Ok(Err(ReceiveError::Closed)) => return Err(ConnectionEnd::Closed),
                 Ok(Err(ReceiveError::Broken(why))) => return Err(ConnectionEnd::Broken(why)),
                 Ok(Err(ReceiveError::TimedOut(span))) => {
-                    let why = format!("no whole message within {} ms", span.as_millis());
+                    let why = format!("no complete message within {} ms", span.as_millis());
                     return Err(if is_known { ConnectionEnd::Broken(why) } else { ConnectionEnd::Rejected(why) });
                 }
                 Ok(Err(ReceiveError::Refused(refusal))) => refusal,
-                Err(Elapsed { .. }) => return Err(ConnectionEnd::Rejected("no user in time".to_owned())),
+                Err(Elapsed { .. }) => return Err(ConnectionEnd::Rejected("login timed out".to_owned())),
             },
         };
         let why = refusal.to_string();
@@ -183,7 +183,7 @@ impl<'a> Session<'a> {
         Ok(match refusal.closes() {
             true => NextAction::End(ConnectionEnd::Broken(refusal.to_string())),
             false if self.failed_logins >= FAILED_LOGINS_MAX => {
-                NextAction::End(ConnectionEnd::Rejected("no good credentials in too many tries".to_owned()))
+                NextAction::End(ConnectionEnd::Rejected("too many logins failed".to_owned()))
             }
             false => NextAction::Request,
         })

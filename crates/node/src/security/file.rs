@@ -134,10 +134,10 @@ impl GrantEntry {
 
 pub(super) fn check_new_name(what: &str, name: &str, policy: &Policy) -> Result<(), String> {
     match name {
-        "" | ALL | "any" => Err(format!("{what}: {name:?} is no name that a user or a group may have")),
-        _ if name.contains(':') => Err(format!("{what}: {name:?}: a colon cannot be said in a request")),
+        "" | ALL | "any" => Err(format!("{what}: {name:?} is not a valid name for a user or a group")),
+        _ if name.contains(':') => Err(format!("{what}: {name:?}: a name must not contain a colon")),
         _ if policy.users.contains_key(name) || policy.groups.contains_key(name) => {
-            Err(format!("{what}: {name:?} occurs twice; users and groups have one name each"))
+            Err(format!("{what}: {name:?} occurs twice; users and groups need distinct names"))
         }
         _ => Ok(()),
     }
@@ -147,7 +147,7 @@ fn check_groups(policy: &Policy) -> Result<(), String> {
     let users = policy.users.iter().map(|(name, user)| (name, &user.groups));
     for (name, groups) in users.chain(&policy.groups) {
         if let Some(unknown) = groups.iter().find(|group| !policy.groups.contains_key(*group)) {
-            return Err(format!("{name:?} is in {unknown:?}, which is no group here"));
+            return Err(format!("{name:?} is in {unknown:?}, which is not a group in this file"));
         }
     }
     Ok(())
@@ -157,9 +157,7 @@ fn parse_grantee(name: String, key: &str, known: impl FnOnce(&str) -> bool) -> R
     match name.as_str() {
         ALL => Ok(Grantee::All),
         _ if known(&name) => Ok(Grantee::Role(name)),
-        _ => Err(format!(
-            "{key}: {name:?} is not known here; allowed are {ALL:?} and who is named in this file"
-        )),
+        _ => Err(format!("{key}: {name:?} is unknown; use {ALL:?} or a user or group from this file")),
     }
 }
 
@@ -209,14 +207,14 @@ mod tests {
                 "\"riak_kv.write\"",
                 "grant.permissions: \"riak_kv.write\" is no permission; allowed",
             ),
-            ("to = [\"shoppers\"]", "to = [\"shopers\"]", "grant.to: \"shopers\" is not known here"),
+            ("to = [\"shoppers\"]", "to = [\"shopers\"]", "grant.to: \"shopers\" is unknown"),
             (
                 "groups = [\"shoppers\"]",
                 "groups = [\"staff\"]",
-                "\"alice\" is in \"staff\", which is no group",
+                "\"alice\" is in \"staff\", which is not a group",
             ),
             ("name = \"shoppers\"", "name = \"alice\"", "group: \"alice\" occurs twice"),
-            ("name = \"alice\"", "name = \"all\"", "user: \"all\" is no name"),
+            ("name = \"alice\"", "name = \"all\"", "user: \"all\" is not a valid name"),
             ("name = \"alice\"", "name = \"a:b\"", "a colon"),
             ("127.0.0.1/8", "127.0.0.1/33", "source[0].cidr"),
             ("method = \"password\"", "method = \"pam\"", "unknown variant `pam`"),

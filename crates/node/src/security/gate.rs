@@ -178,7 +178,7 @@ impl Gate {
         headers: &HeaderMap,
     ) -> Result<String, LoginError> {
         let (name, password) = match headers.get(AUTHORIZATION) {
-            Some(header) => parse_basic(header.as_bytes()).ok_or("credentials that are not HTTP Basic")?,
+            Some(header) => parse_basic(header.as_bytes()).ok_or("the credentials are not HTTP Basic")?,
             None => (origin.proof.common_name().ok_or("no credentials")?.to_owned(), String::new()),
         };
         self.authenticate(policy, origin, name, password).await
@@ -311,18 +311,18 @@ impl Login {
 
     fn check_again(&self, policy: &Policy, origin: &Origin) -> Result<(), String> {
         let Self { name, password, .. } = self;
-        let user = policy.users.get(name).ok_or_else(|| format!("user {name:?} is not there any more"))?;
+        let user = policy.users.get(name).ok_or_else(|| format!("user {name:?} no longer exists"))?;
         let address = origin.address;
         match policy.method(name, address) {
             None => Err(format!("no source lets user {name:?} in from {address} any more")),
             Some(Method::Trust) => Ok(()),
             Some(Method::Certificate) if origin.proof.common_name() == Some(name) => Ok(()),
             Some(Method::Certificate) => {
-                Err(format!("user {name:?} needs a certificate by now, and has shown none of its own"))
+                Err(format!("user {name:?} now needs a certificate, and has not presented its own"))
             }
             Some(Method::Password) if password.is_some() && *password == user.password => Ok(()),
             Some(Method::Password) => {
-                Err(format!("user {name:?} has another password by now than it came in with"))
+                Err(format!("the password of user {name:?} has changed since the login"))
             }
         }
     }
@@ -366,8 +366,8 @@ fn required_hash<'a>(
         Some(Method::Trust) => Ok(None),
         Some(Method::Certificate) => match proof.common_name() {
             Some(proven) if proven == name => Ok(None),
-            Some(other) => Err(format!("a certificate for {other:?}, shown by user {name:?}")),
-            None => Err(format!("no certificate, which user {name:?} needs here")),
+            Some(other) => Err(format!("user {name:?} presented a certificate for {other:?}")),
+            None => Err(format!("user {name:?} needs a certificate, but sent none")),
         },
         Some(Method::Password) => {
             user.password.as_ref().map(Some).ok_or_else(|| format!("user {name:?} has no password"))
@@ -465,13 +465,13 @@ mod tests {
             (&local, Some("alice"), 401, "not HTTP Basic"),
             (&local, Some("alice:mi:lk"), 401, "wrong password of user \"alice\""),
             (&local, Some("mallory:milk"), 401, "unknown user \"mallory\""),
-            (&local, Some("bob:milk"), 401, "no certificate, which user \"bob\" needs here"),
+            (&local, Some("bob:milk"), 401, "user \"bob\" needs a certificate, but sent none"),
             (&with_certificate, Some("alice:"), 401, "wrong password"),
             (
                 &from([127, 0, 0, 1], certificate("alice")),
                 Some("bob:"),
                 401,
-                "a certificate for \"alice\", shown by",
+                "presented a certificate for \"alice\"",
             ),
             (
                 &from([10, 0, 0, 1], Proof::NoCertificate),
@@ -550,7 +550,7 @@ mod tests {
         for (gate, origin, credentials, what) in [
             (&gate, &local, "alice:bread", "a wrong password"),
             (&gate, &local, "mallory:milk", "an unknown user"),
-            (&gate, &local, "bob:milk", "no certificate"),
+            (&gate, &local, "bob:milk", "needs a certificate, but sent none"),
             (&gate, &from([127, 0, 0, 1], certificate("alice")), "bob:milk", "another's certificate"),
             (&gate, &other_address, "alice:milk", "no source"),
             (&no_password, &local, "bob:milk", "no password"),
@@ -620,13 +620,13 @@ mod tests {
             policy.users.get_mut("alice").expect("there").password = Some(milk_again);
         });
         let reason = other_password.principal(&local, &mut alice).expect_err("it was altered");
-        assert!(reason.contains("\"alice\" has another password"), "{reason}");
+        assert!(reason.contains("password of user \"alice\" has changed"), "{reason}");
         assert!(other_password.principal(&local, &mut alice).is_err(), "and is asked again until the end");
         assert!(other_password.principal(&with_certificate, &mut bob).is_ok());
 
         let no_user = with_change(&gate, |policy| drop(policy.users.remove("alice")));
         let reason = no_user.principal(&local, &mut alice).expect_err("deleted");
-        assert_eq!(reason, "user \"alice\" is not there any more");
+        assert_eq!(reason, "user \"alice\" no longer exists");
 
         let no_source =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee != Grantee::All));

@@ -79,17 +79,17 @@ impl FromStr for PasswordHash {
     fn from_str(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split('$').collect();
         let ["", "pbkdf2-sha256", iterations, salt, hash] = parts.as_slice() else {
-            return Err("not a hash; allowed is what `cartwheel security hash` prints".to_owned());
+            return Err("not a hash; use the output of `cartwheel security hash`".to_owned());
         };
         let iterations = iterations.strip_prefix("i=").and_then(|it| it.parse::<u32>().ok());
         let iterations = iterations.filter(|it| ITERATIONS_ALLOWED.contains(it)).and_then(NonZeroU32::new);
         let iterations = iterations.ok_or_else(|| {
             let (min, max) = (ITERATIONS_ALLOWED.start(), ITERATIONS_ALLOWED.end());
-            format!("a hash of too few or too many iterations; allowed are i={min} to i={max}")
+            format!("the hash has too few or too many iterations; use i={min} to i={max}")
         })?;
         let [salt, hash] = [salt, hash].map(|part| STANDARD_NO_PAD.decode(part).unwrap_or_default());
         if salt.is_empty() || hash.len() != HASH_BYTES {
-            return Err("a hash that is cut short, or not base64".to_owned());
+            return Err("the hash is truncated, or not base64".to_owned());
         }
         Ok(Self { iterations, salt, hash })
     }
@@ -121,7 +121,7 @@ mod tests {
             ("milk", "not a hash"),
             ("$argon2id$i=1000$c2FsdA$aGFzaA", "not a hash"),
             ("$pbkdf2-sha256$i=1$c2FsdA$aGFzaA", "too few or too many iterations"),
-            ("$pbkdf2-sha256$i=1000$c2FsdA$aGFzaA", "cut short"),
+            ("$pbkdf2-sha256$i=1000$c2FsdA$aGFzaA", "truncated"),
         ] {
             let error = text.parse::<PasswordHash>().expect_err("refused");
             assert!(error.contains(why) && !error.contains("c2FsdA"), "{error}");

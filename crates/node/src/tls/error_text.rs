@@ -35,11 +35,11 @@ fn describe_tls_error(error: &Error) -> String {
     match error {
         Error::InvalidMessage(
             InvalidMessage::InvalidContentType | InvalidMessage::UnknownProtocolVersion,
-        ) => "the other side speaks no TLS, and this node speaks nothing else here".to_owned(),
+        ) => "the other side does not use TLS, but this port requires it".to_owned(),
         Error::NoCertificatesPresented => "the other side has shown no certificate".to_owned(),
         // If another authority has the same name, only the signature is wrong.
         Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "the other side's certificate is of an authority that is not trusted here".to_owned()
+            "the other side's certificate was issued by an untrusted authority".to_owned()
         }
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "the other side's certificate has expired".to_owned()

@@ -39,7 +39,7 @@ impl Expiry {
     pub fn read(file: &FileContent, shown_to: &'static str) -> Result<Self, String> {
         let chain = chain(file)?;
         let (_, own) = X509Certificate::from_der(&chain[0])
-            .map_err(|error| error_line(file, &format!("holds no certificate that can be read: {error}")))?;
+            .map_err(|error| error_line(file, &format!("contains no readable certificate: {error}")))?;
         let at = own.validity().not_after.timestamp();
         Ok(Self { file: file.path.display().to_string(), shown_to, at })
     }

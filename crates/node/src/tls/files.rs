@@ -17,7 +17,7 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, String> {
     let read: Result<Vec<_>, Error> = CertificateDer::pem_slice_iter(&file.bytes).collect();
     match read {
-        Ok(chain) if chain.is_empty() => Err(error_line(file, "holds no certificate in PEM")),
+        Ok(chain) if chain.is_empty() => Err(error_line(file, "contains no PEM certificate")),
         Ok(chain) => Ok(chain),
         Err(error) => Err(error_line(file, &format!("is not PEM: {error}"))),
     }
@@ -25,7 +25,7 @@ pub(super) fn chain(file: &FileContent) -> Result<Vec<CertificateDer<'static>>, 
 
 pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, String> {
     PrivateKeyDer::from_pem_slice(&file.bytes).map_err(|error| match error {
-        Error::NoItemsFound => error_line(file, "holds no private key in PEM"),
+        Error::NoItemsFound => error_line(file, "contains no PEM private key"),
         error => error_line(file, &format!("is not PEM: {error}")),
     })
 }
@@ -33,7 +33,9 @@ pub(super) fn key(file: &FileContent) -> Result<PrivateKeyDer<'static>, String> 
 pub(super) fn authorities(file: &FileContent) -> Result<Arc<RootCertStore>, String> {
     let mut roots = RootCertStore::empty();
     for certificate in chain(file)? {
-        roots.add(certificate).map_err(|error| error_line(file, &format!("holds no authority: {error}")))?;
+        roots
+            .add(certificate)
+            .map_err(|error| error_line(file, &format!("contains no CA certificate: {error}")))?;
     }
     Ok(Arc::new(roots))
 }

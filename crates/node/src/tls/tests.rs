@@ -111,11 +111,11 @@ async fn both_sides_describe_why_the_handshake_failed() {
     let plain = Transport::default();
 
     let (here, there) = connect(&n1, &theirs.node("n2", &ca)).await;
-    assert_error(&here, "of an authority that is not trusted here");
+    assert_error(&here, "issued by an untrusted authority");
     assert_error(&there, "does not trust the authority of our certificate");
     let (here, there) = connect(&theirs.node("n1", &ca), &n2).await;
     assert_error(&here, "does not trust the authority of our certificate");
-    assert_error(&there, "of an authority that is not trusted here");
+    assert_error(&there, "issued by an untrusted authority");
     let (here, there) = connect(&ours.node("old", &ca), &n2).await;
     assert_error(&here, "our certificate has expired");
     assert_error(&there, "the other side's certificate has expired");
@@ -124,9 +124,9 @@ async fn both_sides_describe_why_the_handshake_failed() {
     assert_error(&there, "does not accept our certificate");
     let (here, there) = connect(&plain, &n2).await;
     assert_eq!(here, Ok(0x15), "an alert, which the handshake knows");
-    assert_error(&there, "speaks no TLS");
+    assert_error(&there, "does not use TLS");
     let (here, _) = connect(&n1, &plain).await;
-    assert_error(&here, "speaks no TLS");
+    assert_error(&here, "does not use TLS");
 }
 
 #[tokio::test]
@@ -229,9 +229,9 @@ fn unusable_files_are_refused_with_the_file_and_the_reason() {
         Transport::for_peers(Some(&PeerTls { ca, certificate, key }), "n1").map(drop)
     };
     assert_error(&refusal("nowhere", "n1.pem", "n1.key"), "nowhere: cannot be read");
-    assert_error(&refusal("empty", "n1.pem", "n1.key"), "empty: holds no certificate in PEM");
-    assert_error(&refusal("ca.pem", "n1.key", "n1.key"), "n1.key: holds no certificate in PEM");
-    assert_error(&refusal("ca.pem", "n1.pem", "n1.pem"), "n1.pem: holds no private key in PEM");
+    assert_error(&refusal("empty", "n1.pem", "n1.key"), "empty: contains no PEM certificate");
+    assert_error(&refusal("ca.pem", "n1.key", "n1.key"), "n1.key: contains no PEM certificate");
+    assert_error(&refusal("ca.pem", "n1.pem", "n1.pem"), "n1.pem: contains no PEM private key");
     assert_error(&refusal("ca.pem", "n1.pem", "n2.key"), "n2.key: is not the key of the certificate in");
     assert_eq!(refusal("ca.pem", "n1.pem", "n1.key"), Ok(()));
 }

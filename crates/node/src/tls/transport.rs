@@ -74,7 +74,7 @@ impl Transport {
         let client = tls.files.present().client.clone();
         let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
         let server = ServerName::try_from(name.to_owned()).map_err(|_| {
-            format!("no certificate can be for {name:?}: with TLS, the name of a node must be a DNS name")
+            format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
         })?;
         let stream = TlsConnector::from(client).connect(server, stream).await;
         Ok(Box::new(stream.map_err(|error| explain(&error))?))

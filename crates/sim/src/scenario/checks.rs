@@ -97,7 +97,7 @@ impl Scenario {
             }
             let needed = if visit.does.reads_first() { visit.read } else { visit.write };
             if needed.is_none() {
-                let message = "allowed: with a `read`, or, when it does `add_blindly` or `update`, a `write`";
+                let message = "a visit needs a `read`, or a `write` if it does `add_blindly` or `update`";
                 return Err((key, message.into()));
             }
         }
@@ -194,5 +194,5 @@ fn check_interval(key: &str, span: Span) -> Result<(), (String, String)> {
 }
 
 fn positive(key: &str, span: Span) -> Result<(), (String, String)> {
-    if span.is_zero() { Err((key.into(), "0s; allowed: more than that".into())) } else { Ok(()) }
+    if span.is_zero() { Err((key.into(), "0s; allowed: more than 0s".into())) } else { Ok(()) }
 }

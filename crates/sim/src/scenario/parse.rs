@@ -188,7 +188,7 @@ think = { fixed = { value = "5ms" } }
         let client = visit("at = \"1s\"\nclient = 3\ncart = 0\nread = { node = 1 }");
         assert_eq!(client, "a.toml:10: visit[0].client: 3; allowed: 1 to 2 (workload.cart.clients)");
         let blind = visit("at = \"1s\"\nclient = 1\ncart = 0\ndoes = \"add_blindly\"\nread = { node = 1 }");
-        assert!(blind.starts_with("a.toml:8: visit[0]: allowed: with a `read`"), "{blind}");
+        assert!(blind.starts_with("a.toml:8: visit[0]: a visit needs a `read`"), "{blind}");
         for line in [negative, typo, many, kind, syntax, quorum, loss, node] {
             assert!(!line.contains('\n'), "{line}");
         }

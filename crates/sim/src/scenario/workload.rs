@@ -210,7 +210,7 @@ impl WorkloadSpec {
         }
         match self.kind {
             KindSpec::DataTypes { .. } if self.delete.value() > 0.0 => {
-                wrong("delete", format!("{}; allowed: 0, of data types", self.delete.value()))
+                wrong("delete", format!("{}; allowed: only 0 for data types", self.delete.value()))
             }
             KindSpec::Ycsb { scan_max: 0, .. } => wrong("scan_max", "0; allowed: 1 or more".into()),
             _ => Ok(()),

@@ -91,11 +91,11 @@ impl Simulator<'_> {
                 ("hints by its own count", status.hints().iter().map(|(_, total)| total.keys as usize).sum()),
                 ("requests", status.requests_running()),
                 (STORAGE_REQUESTS, status.storage_in_flight()),
-                ("exchanges to fetch what it lacks", status.fetches()),
+                ("exchanges to fetch missing data", status.fetches()),
                 ("partitions to hand over", status.handoff_open()),
                 ("records to mend", status.mending()),
                 ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
-                ("news of the cluster", usize::from(!status.membership_idle())),
+                ("pending membership updates", usize::from(!status.membership_idle())),
             ]
         });
         let down = counts.is_none().then(|| format!("n{node} is down"));

@@ -310,8 +310,7 @@ impl Recorder {
 
     pub fn record_end_of_faults(&mut self, snapshot: &ClusterSnapshot<'_>) {
         self.recording.peace_ns = Some(snapshot.at_ns);
-        self.step(snapshot.at_ns, Lane::World, StepKind::FaultsEnd).text =
-            "faults cease, and everything is mended".into();
+        self.step(snapshot.at_ns, Lane::World, StepKind::FaultsEnd).text = "all faults end".into();
     }
 
     pub fn record_start(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, boot: u64) {

@@ -40,7 +40,7 @@ impl RestOracle {
         findings.add(Promise::AtRest, || {
             let (began, now) = (seconds(converged_ns), seconds(at_ns));
             format!(
-                "the cluster had converged at {began}, and until {now} nodes did {} things more; the last one: {}",
+                "the cluster had converged at {began}, and until {now} nodes took {} more actions; the last one: {}",
                 self.count, self.last
             )
         });
@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(
             findings.examples(Promise::AtRest),
             [
-                "the cluster had converged at 0.002 s, and until 0.009 s nodes did 1 things more; the last one: n1 repairs \
+                "the cluster had converged at 0.002 s, and until 0.009 s nodes took 1 more actions; the last one: n1 repairs \
                  b/k at n2 after a read at 0.004 s"
             ]
         );

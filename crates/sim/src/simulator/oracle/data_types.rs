@@ -96,12 +96,12 @@ impl DataTypeOracle {
             let is_present = contains_element(value, path, element);
             if !is_present && self.must_be_present(added, &removed) {
                 broken(format!(
-                    "{key}{path:?} lacks {element:?}, of which no remove had seen an acknowledged add"
+                    "{key}{path:?} lacks {element:?}, although no remove had seen its acknowledged add"
                 ));
             }
             if is_present && self.must_be_absent(added, &removed) {
                 broken(format!(
-                    "{key}{path:?} has {element:?}, all of whose adds an acknowledged remove had seen"
+                    "{key}{path:?} has {element:?}, although an acknowledged remove had seen all its adds"
                 ));
             }
         }
@@ -163,7 +163,7 @@ fn find_wrong_sum(sum: i128, increments: &[(&Change, i64)]) -> Option<String> {
             sums.extend(with);
         }
         if !sums.contains(&rest) {
-            return Some(format!("{sum} is no sum of increments that were tried, each once"));
+            return Some(format!("{sum} is not a sum of distinct attempted increments"));
         }
     }
     None

@@ -71,7 +71,7 @@ impl PlacementOracle {
             let stray = |key: &&Key| !ring.is_home(node, key.token(), snapshot.n);
             if let Some(key) = process.disk.keys().find(stray) {
                 findings.add(Promise::Placement, || {
-                    format!("at the end {node} holds {key} and is no home of it")
+                    format!("at the end {node} holds {key} but is not one of its homes")
                 });
             }
         }
@@ -92,7 +92,7 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
 fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     let is_member = |home: &&NodeId| cluster.status(**home).is_some_and(|status| status.is_active());
     let home = homes.iter().find(|home| !is_member(home))?;
-    Some(format!("{home} is a home of a partition and is no member"))
+    Some(format!("{home} is a home of a partition but is not a member"))
 }
 
 fn has_equal_shares(cluster: &Cluster) -> bool {
@@ -141,7 +141,7 @@ mod tests {
         assert_eq!(find_non_member(&cluster, &members), None);
         assert_eq!(
             find_non_member(&cluster, &[NodeId(1), NodeId(3)]),
-            Some("n3 is a home of a partition and is no member".into())
+            Some("n3 is a home of a partition but is not a member".into())
         );
     }
 }

@@ -93,7 +93,7 @@ impl fmt::Display for NodeState {
         let role = record.as_ref().map(|record| format!("{}, ", record.role)).unwrap_or_default();
         let since = seconds(*since_ns);
         let state = match (exists, is_up, *boot) {
-            (false, _, 0) => "not part of the world yet".to_owned(),
+            (false, _, 0) => "not started yet".to_owned(),
             (false, ..) => format!("gone for good since {since}"),
             (true, true, boot) => format!("up since {since}, boot {boot}"),
             (true, false, boot) => format!("DOWN since {since}; its disk, boot {boot}:"),

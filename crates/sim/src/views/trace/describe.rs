@@ -240,7 +240,7 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
             MembershipMessage::Digest { digest, ready } | MembershipMessage::Greeting { digest, ready, .. },
         ) => membership("gossip-digest", format!("{:08x}{}", digest.0 >> 96, readiness(*ready))),
         Message::Membership(MembershipMessage::Occupied(_)) => {
-            membership("occupied", "another life of this node is heard".into())
+            membership("occupied", "peers accept another process of this node".into())
         }
         Message::Membership(MembershipMessage::State { cluster, ready }) => {
             let ring = cluster.ring.version();
