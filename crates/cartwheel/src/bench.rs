@@ -187,7 +187,7 @@ fn plan(args: &Args) -> Result<Plan, String> {
     })
 }
 
-/// Shows an event to the user. Without a terminal for the progress bar, this prints a line after each tenth of the run.
+/// Without a terminal for the progress bar, this prints a line after each tenth of the run.
 fn show_event(bar: &ProgressBar, last_tenth: &Cell<u32>, event: Event) {
     match event {
         Event::Note(note) => bar.suspend(|| print_progress(&note)),

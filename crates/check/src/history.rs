@@ -51,7 +51,7 @@ pub struct Operation {
     pub acked_by: Vec<String>,
 }
 
-/// All finished writes of a run.
+/// A write enters the history only when it has finished. Reads are not recorded.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     writes: BTreeMap<WriteId, Operation>,

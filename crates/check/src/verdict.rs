@@ -34,7 +34,7 @@ pub struct Explanations<'a> {
     /// A function that explains how a write was lost. Its result is the end of a sentence, such as `was dropped at n3
     /// at 2.40 s in favour of w19, whose clock was ahead`.
     pub cause: &'a dyn Fn(WriteId) -> Option<String>,
-    /// A function that returns whether a superseded write may return without any loss. This can happen if a past that
+    /// A function that returns whether a superseded write may return without any loss. This can happen if a causal history that
     /// contained the write was pruned, or if its request was done twice.
     pub may_return: &'a dyn Fn(WriteId) -> bool,
 }
@@ -53,7 +53,7 @@ impl fmt::Debug for Explanations<'_> {
 /// An acknowledged write that no replica holds, neither itself nor through a later write whose client had seen it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LostWrite {
-    /// The write, as its client recorded it.
+    /// This is a copy of the entry in the [`History`], so its outcome is always `Acked`.
     pub write: Operation,
     /// The writes that the replicas hold instead. None of their clients had seen the lost write.
     pub instead: BTreeSet<WriteId>,

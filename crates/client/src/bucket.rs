@@ -41,7 +41,7 @@ impl Bucket {
         Self { client, bucket_type: bucket_type.filter(|it| it.as_ref() != b"default"), name }
     }
 
-    /// Returns the name of the bucket, without its type.
+    /// The name does not include the type, so buckets of different types can have the same name.
     pub fn name(&self) -> &Bytes {
         &self.name
     }

@@ -27,7 +27,7 @@ pub(crate) struct ClientInner {
     pub limits: Limits,
     /// This is true if the nodes remember the ids of writes.
     pub named_writes: bool,
-    /// The number of selections of a node. They are counted so that nodes with equal load take turns.
+    /// Each selection advances this counter, so that nodes with equal load take turns.
     pub selections: AtomicUsize,
 }
 
@@ -51,7 +51,7 @@ impl Client {
         Builder::default().connect(nodes).await
     }
 
-    /// Returns a [`Builder`] with the default settings, whose setters change limits, TLS and the user.
+    /// Use this instead of [`connect`](Self::connect) to change limits, or to set TLS and a user.
     pub fn builder() -> Builder {
         Builder::default()
     }

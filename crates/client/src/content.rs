@@ -103,7 +103,7 @@ impl Content {
         Some(SystemTime::UNIX_EPOCH + seconds + micros)
     }
 
-    /// Checks whether this version is a tombstone, which marks a deletion and has no value.
+    /// A deleted version is a tombstone, which has no value. [`Object::values`](crate::Object::values) skips it.
     pub fn is_deleted(&self) -> bool {
         self.0.deleted == Some(true)
     }

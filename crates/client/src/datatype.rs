@@ -154,7 +154,7 @@ impl<K: Kind> DataType<K> {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. [`Error::WrongType`]: the bucket has another data type.
+    /// It fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has another data type.
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
         let Some(key) = self.key.clone() else { return Ok(None) };
         let message = DtFetchReq {
@@ -183,7 +183,10 @@ impl<K: Kind> DataType<K> {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. After an error, the handle keeps the operations, so `store` can be called again. If they may have been
+    /// It fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has another data type, and with
+    /// [`Error::NotPresent`] if something to be removed does not exist.
+    ///
+    /// After an error, the handle keeps the operations, so `store` can be called again. If they may have been
     /// done already, the client sends them again with the same id, so that nodes that remember the id do not do them twice.
     /// Until a node confirms them, all errors have [`Fate::Unknown`]. [`discard`](Self::discard) drops the operations.
     ///

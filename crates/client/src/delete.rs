@@ -74,7 +74,8 @@ impl Delete {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. [`Error::fate`] tells whether the key may have been deleted. Deleting a missing key is not an error.
+    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond.
+    /// [`Error::fate`] tells whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
         if self.message.vclock.is_none() {
             let started_at = Instant::now();

@@ -68,7 +68,7 @@ impl Get {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. Reading a missing key is not an error.
+    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond. Reading a missing key is not an error.
     pub async fn send(self) -> Result<Object, Error> {
         let Self { bucket, message, timeout } = self;
         let known_context = message.if_modified.clone();

@@ -64,7 +64,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// # Errors
     ///
-    /// It fails if the listing cannot be completed.
+    /// It returns the first error, such as a timeout or a broken connection, and discards the items before it.
     pub async fn all(self) -> Result<Vec<T>, Error> {
         self.0.try_collect().await
     }

@@ -94,7 +94,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -106,7 +106,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Refused`] if a property is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketReq {
             bucket: self.name.clone(),
@@ -121,7 +121,7 @@ impl Bucket {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
     pub async fn reset_props(&self) -> Result<(), Error> {
         let message = RpbResetBucketReq { bucket: self.name.clone(), bucket_type: self.bucket_type.clone() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);
@@ -134,7 +134,7 @@ impl BucketType {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Denied`] if the user lacks the permission.
     pub async fn props(&self) -> Result<Props, Error> {
         let message = RpbGetBucketTypeReq { bucket_type: self.name.clone() };
         let call = Call::new(&message, RetryPolicy::Read, None);
@@ -146,7 +146,7 @@ impl BucketType {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::Refused`] if a property is invalid.
     pub async fn set_props(&self, props: &Props) -> Result<(), Error> {
         let message = RpbSetBucketTypeReq { bucket_type: self.name.clone(), props: props.message() };
         let call = Call::new(&message, RetryPolicy::PreferSameNode, None);

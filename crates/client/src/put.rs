@@ -97,7 +97,8 @@ impl Put {
     ///
     /// # Errors
     ///
-    /// See [`Error`]. [`Error::fate`] tells whether the value may have been written.
+    /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and with [`Error::Condition`]
+    /// if a condition does not hold. [`Error::fate`] tells whether the value may have been written.
     pub async fn send(self) -> Result<PutResponse, Error> {
         let Self { bucket, mut message, timeout, id } = self;
         // Nodes that do not remember the ids of writes would generate a new key for each attempt.

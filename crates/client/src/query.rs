@@ -125,7 +125,7 @@ impl Query {
     ///
     /// # Errors
     ///
-    /// See [`Error`].
+    /// It fails with [`Error::NoSuchType`] if the bucket type does not exist, and with [`Error::TimedOut`] after the time limit.
     pub async fn page(&self, continuation: Option<Continuation>) -> Result<Page, Error> {
         let message = RpbIndexReq { continuation: continuation.map(|it| it.0), ..self.message.clone() };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);

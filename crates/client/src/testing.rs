@@ -117,7 +117,7 @@ impl TestClusterBuilder {
     ///
     /// # Errors
     ///
-    /// See [`TestError`].
+    /// It fails with [`TestError::Node`] if a node does not start, and with [`TestError::NotReady`] if reads keep failing.
     pub async fn start(self) -> Result<TestCluster, TestError> {
         for _ in 1..START_ATTEMPTS_MAX {
             match self.try_start().await {
@@ -176,7 +176,7 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// See [`TestError`].
+    /// It fails like [`TestClusterBuilder::start`].
     pub async fn start(nodes: usize) -> Result<Self, TestError> {
         Self::builder(nodes).start().await
     }
@@ -222,7 +222,7 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// See [`TestError`].
+    /// It fails with [`TestError::Node`] if the node does not start, and with [`TestError::NotReady`] if reads keep failing.
     pub async fn start_node(&mut self, index: usize) -> Result<(), TestError> {
         if self.nodes[index].is_none() {
             let started = TestNode::start(self.config(index)).await;
@@ -236,7 +236,8 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// See [`TestError`].
+    /// It fails with [`TestError::BucketType`] if no node runs or the node refuses the type, and with [`TestError::NotReady`]
+    /// if a running node does not learn of it in time.
     pub async fn create_bucket_type(&self, name: &str, props: &Props) -> Result<(), TestError> {
         let Some(first) = self.nodes.iter().position(Option::is_some) else {
             return Err(TestError::BucketType("no node runs".to_owned()));
@@ -258,7 +259,7 @@ impl TestCluster {
     ///
     /// # Errors
     ///
-    /// See [`TestError`]. Do not use the cluster after an error.
+    /// It fails like [`start_node`](Self::start_node). Do not use the cluster after an error.
     pub async fn wipe(&mut self) -> Result<(), TestError> {
         let killed: Vec<_> =
             self.nodes.iter_mut().filter_map(Option::take).map(|node| tokio::spawn(node.kill())).collect();

@@ -42,7 +42,7 @@ impl Outcome {
     }
 }
 
-/// Errors are part of the outcome.
+/// This never fails: after a timeout or a broken connection, the outcome says whether the request may have arrived.
 pub async fn send(node: SocketAddr, ask: &OutgoingRequest) -> Outcome {
     let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(node)).await else {
         return Outcome::without_result(false);

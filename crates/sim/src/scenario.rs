@@ -30,7 +30,7 @@ pub use workload::{ArrivalSpec, KindSpec, Mix, PopularitySpec, TypeSpec, Workloa
 #[deprecated(note = "renamed to `VisitAction`")]
 pub use self::VisitAction as Deed;
 
-/// The contents of a scenario file.
+/// Each field is a key or a section of a scenario file. [`Self::load`] reads such a file, and checks its values.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
@@ -64,10 +64,10 @@ pub struct Scenario {
     /// If this list is empty, the visits are chosen at random, as `workload` describes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub visit: Vec<VisitSpec>,
-    /// The faults that happen at fixed times.
+    /// Each `[[fault]]` section of the file adds one fault at a fixed time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<Fault>,
-    /// The faults that happen at random times.
+    /// Without this section, no faults happen at random times.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nemesis: Option<NemesisSpec>,
     /// Without this section, no client lists keys or buckets while faults happen.
@@ -157,7 +157,7 @@ pub struct ClusterSpec {
     /// The time between two hint delivery passes, and between two pings of a suspected peer.
     #[serde(default = "millis::<500>")]
     pub hint_interval: Span,
-    /// The maximum number of entries in a version's past. Longer pasts are pruned when the version is written.
+    /// The maximum number of entries in the causal history of a version. A longer one is pruned when the version is written.
     #[serde(default = "count::<10>")]
     pub past_entries_max: u32,
     /// The maximum size of the values for which a node stores hints for one home, in bytes.

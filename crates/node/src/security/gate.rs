@@ -608,10 +608,10 @@ mod tests {
         assert!(gate.principal(&local, &mut alice).is_ok());
 
         let same = with_change(&gate, |policy| policy.grants.clear());
-        let alice_now = same.principal(&local, &mut alice).expect("nothing of hers has changed");
+        let alice_now = same.principal(&local, &mut alice).expect("her credentials have not changed");
         assert!(
             alice_now.check_permission(Permission::Get, &Scope::Type(b"default".to_vec())).is_err(),
-            "but what she may"
+            "her grants are gone, so she may no longer read"
         );
         assert!(same.principal(&with_certificate, &mut bob).is_ok());
 
@@ -619,9 +619,9 @@ mod tests {
         let other_password = with_change(&gate, |policy| {
             policy.users.get_mut("alice").expect("there").password = Some(milk_again);
         });
-        let reason = other_password.principal(&local, &mut alice).expect_err("it was altered");
+        let reason = other_password.principal(&local, &mut alice).expect_err("her password has changed");
         assert!(reason.contains("password of user \"alice\" has changed"), "{reason}");
-        assert!(other_password.principal(&local, &mut alice).is_err(), "and is asked again until the end");
+        assert!(other_password.principal(&local, &mut alice).is_err(), "later requests are refused too");
         assert!(other_password.principal(&with_certificate, &mut bob).is_ok());
 
         let no_user = with_change(&gate, |policy| drop(policy.users.remove("alice")));

@@ -96,7 +96,8 @@ pub enum Counter {
     MessagesDelayed,
     /// Several dots were issued for one request, by several coordinators or by one that had restarted.
     RequestsDoneTwice,
-    /// At the end, a superseded version had returned harmlessly: a past was pruned, or a request was done twice.
+    /// At the end, a superseded version had returned harmlessly: the causal history of a version was pruned, or a request
+    /// was done twice.
     FalseSiblingsExplained,
     Deletes,
     /// A get returned neither a write that had been acknowledged before it began, nor a version that had seen it.

@@ -145,7 +145,7 @@ pub enum Fault {
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
 }
 
-/// An operation on a bucket type.
+/// Scenario files write this as the `step` of a `set_type` fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeStep {
@@ -157,7 +157,7 @@ pub enum TypeStep {
     Update,
 }
 
-/// The parts of a disk that can be damaged although they were synced.
+/// Scenario files write this as the `what` of a `damage_disk` fault. Syncing does not protect these parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DiskDamage {
@@ -344,7 +344,7 @@ macro_rules! random_faults {
             pub follow_up: Probability,
         }
 
-        /// The kinds of faults that the nemesis can choose.
+        /// The nemesis draws each kind in proportion to its weight (see [`NemesisSpec::weights`]).
         #[allow(missing_docs, reason = "they are named as the faults are")]
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FaultKind { $($kind,)* }

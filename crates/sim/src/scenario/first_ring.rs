@@ -51,7 +51,6 @@ mod tests {
         assert_eq!(names(4, 8), [1, 2, 3, 4, 1, 2, 3, 4]);
     }
 
-    /// Both kinds of ring give all keys the same homes and fallbacks.
     #[test]
     fn the_kind_of_ring_does_not_change_preference_lists() {
         for nodes in 1..12 {

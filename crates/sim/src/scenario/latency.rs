@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Span, millis};
 
-/// A distribution of durations.
+/// The simulator draws a new duration from this distribution for each message, disk operation or pause of a client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Latency {

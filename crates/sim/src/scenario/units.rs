@@ -11,18 +11,16 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span(Duration);
 
+#[allow(missing_docs, reason = "the names of the constructors give their units")]
 impl Span {
-    /// Creates a duration from nanoseconds, the resolution of simulated time.
     pub const fn from_ns(ns: u64) -> Self {
         Self(Duration::from_nanos(ns))
     }
 
-    /// Creates a duration from microseconds. Scenario files write this unit as `us`.
     pub const fn from_us(us: u64) -> Self {
         Self(Duration::from_micros(us))
     }
 
-    /// Creates a duration from milliseconds. Scenario files write this unit as `ms`.
     pub const fn from_ms(ms: u64) -> Self {
         Self(Duration::from_millis(ms))
     }
@@ -114,10 +112,10 @@ impl<'de> Deserialize<'de> for TargetSpec {
 pub struct Chance(pub(crate) u64);
 
 impl Chance {
-    /// The probability 0, which is also the default.
+    /// An event with this chance draws no random number. It is the default.
     pub const NEVER: Self = Self(0);
 
-    /// Converts a probability from 0 to 1. It returns `None` for all other numbers.
+    /// Rounds down to a multiple of 2^-53. It returns `None` if `probability` is not between 0 and 1.
     pub fn from_probability(probability: f64) -> Option<Self> {
         // Multiplying by a power of two is exact.
         (0.0..=1.0).contains(&probability).then_some(Self((probability * (1_u64 << 53) as f64) as u64))

@@ -33,7 +33,7 @@ pub struct VisitSpec {
     pub write: Option<RequestSpec>,
 }
 
-/// The combination of a read and a write that a client performs on one key.
+/// Scenario files write this in snake case as the `does` of a visit, such as `does = "add_blindly"`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VisitAction {
@@ -53,13 +53,13 @@ pub enum VisitAction {
 }
 
 impl VisitAction {
-    /// Returns `false` only for `AddBlindly` and `Update`.
+    /// If this is `true`, a listed visit needs a `read`. Otherwise it needs a `write`.
     pub fn reads_first(self) -> bool {
         !matches!(self, Self::AddBlindly | Self::Update)
     }
 }
 
-/// The way in which a client sends a request.
+/// Scenario files write this as the `read` or `write` of a visit, such as `read = { node = 1 }`. Only `node` is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RequestSpec {

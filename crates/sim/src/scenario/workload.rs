@@ -58,7 +58,7 @@ pub enum KindSpec {
     Ycsb { mix: Mix, scan_max: u32 },
 }
 
-/// The data types that a workload can change.
+/// Scenario files write this as the `of` of a workload with data types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TypeSpec {
@@ -88,7 +88,7 @@ pub enum Mix {
     F,
 }
 
-/// Determines when clients make their visits.
+/// A scenario file sets either `think` for a closed loop or `rate` for an open loop, but not both.
 #[allow(missing_docs, reason = "the fields are described below")]
 #[derive(Clone, Debug, PartialEq)]
 pub enum ArrivalSpec {

@@ -102,7 +102,7 @@ pub(crate) struct Oracle {
     contexts: ContextOracle,
     hints_suffice: HintsSufficeOracle,
     recovery: RecoveryOracle,
-    /// Nodes whose disk a fault has replaced by an older copy, or has taken synced updates from.
+    /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
     pub rest: RestOracle,
     /// The request that carried out each write.
@@ -395,7 +395,7 @@ impl Oracle {
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
-    /// `node` has applied `update` to `key`, whose state was `before`. `change` is the result.
+    /// The simulator calls this after a disk has applied an update. Here, `node` is counted from 0.
     pub fn on_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
@@ -599,7 +599,7 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
     }
 }
 
-/// Returns whether a superseded write may return without any loss: it was done twice, or a past was pruned.
+/// A superseded write may return without any loss if it was done twice, or if the causal history of a version was pruned.
 fn may_return<'a>(
     requests: &'a Lookup<WriteId, RequestId>,
     once_per_request: &'a OncePerRequestOracle,

@@ -1,4 +1,4 @@
-//! Records the copies that nodes have lost without blame: through a fault, or dropped for a good reason.
+//! Records the copies that a fault destroyed or that a node was allowed to drop, so that oracles do not report them as bugs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,7 +42,7 @@ impl Losses {
         self.disks.contains_key(&node) || self.damaged.contains(&node)
     }
 
-    /// Counts only faults, at `since_ns` or later.
+    /// Only a fault at `since_ns` or later counts. A copy that the node dropped itself does not.
     pub fn is_lost_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
         let later = |at: Option<&u64>| at.is_some_and(|at| *at >= since_ns);
         later(self.disks.get(&node)) || later(self.keys.get(&(node, key.clone())))

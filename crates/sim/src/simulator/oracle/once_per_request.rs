@@ -5,7 +5,7 @@
 //!   request without coordinating it.
 //!
 //! The core can promise this only while the record remembers the request: not if a fault removed the key, if a fallback
-//! handed its copy over, or if a past was pruned. A client may also retry at a node that does not know of the first
+//! handed its copy over, or if a causal history was pruned. A client may also retry at a node that does not know of the first
 //! write. The second dot then becomes a sibling of the first, and nothing is lost. The oracle counts such requests.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 //!
 //! Until then, a copy of the tombstone suppresses these versions. Afterwards, no node knows what the client of the delete
 //! had seen, so gets need not return that. Even an old copy of a disk must bring nothing back, because its node detects
-//! the copy. A version may return only if a past was pruned, or if a request was executed twice.
+//! the copy. A version may return only if the causal history of a version was pruned, or if a request was executed twice.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Checks the promise `SiblingBound` during a run: of two siblings on one disk, neither was written by a client that
 //! had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
-//! Pruned pasts and requests that were done twice cause false siblings, but no loss. They are not reported.
+//! Pruned causal histories and requests that were done twice cause false siblings, but no loss. They are not reported.
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
@@ -21,7 +21,7 @@ impl SiblingOracle {
         self.pruned.push(write);
     }
 
-    /// A write may return if a past that contained it was pruned.
+    /// A write may return if a causal history that contained it was pruned.
     pub fn may_return(&self, truth: &Truth, write: WriteId) -> bool {
         self.pruned.iter().any(|pruned| truth.has_seen(*pruned, write))
     }
