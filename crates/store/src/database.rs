@@ -31,6 +31,7 @@ pub use self::batch::{Batch, BatchWriter, Change};
 pub use self::error::EngineError;
 use self::files::Directory;
 use self::memory::{ActiveSnapshots, Generation};
+use self::pacing::Slack;
 use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot};
 pub use self::tables::KeyRange;
@@ -80,12 +81,14 @@ struct DatabaseState {
     /// A limit for the memory of a generation, so that tests with little data have tables.
     memory_max: AtomicU64,
     tasks: Tasks,
+    slack: Slack,
 }
 
 /// Creates a database: first its tables, then its journal.
 pub struct Builder {
     path: PathBuf,
     trees: [Tree; KEYSPACES.len()],
+    slack: Slack,
 }
 
 impl Builder {
@@ -94,7 +97,7 @@ impl Builder {
         fs::create_dir_all(path)?;
         let files = tables::Caches::default();
         let trees = try_each(|keyspace| files.create(&path.join(keyspace.name())))?;
-        Ok(Self { path: path.to_owned(), trees })
+        Ok(Self { path: path.to_owned(), trees, slack: files.slack })
     }
 
     /// Writes `entries`, which must be in the order of their keys, to tables of an empty keyspace. Neither the journal
@@ -105,7 +108,7 @@ impl Builder {
         entries: impl Iterator<Item = Result<(Slice, Slice), EngineError>>,
     ) -> Result<(), EngineError> {
         let entries = entries.map(|entry| entry.map(|(key, value)| (key, 1, Some(value))));
-        add_tables(&self.trees[keyspace as usize], TableSpan::Any, entries)
+        add_tables(&self.trees[keyspace as usize], TableSpan::Any, &self.slack, entries)
     }
 
     /// Completes the database and returns it. It is durable, except for the name of its directory.
@@ -114,7 +117,7 @@ impl Builder {
             self.trees.iter().filter_map(AbstractTree::get_highest_persisted_seqno).max().unwrap_or(0);
         let journal = Journal::create(Directory::new(&self.path), flushed + 1, salt()?)?;
         sync_directory(&self.path)?;
-        Database::start(&self.path, self.trees, journal, Generation::default())
+        Database::start(&self.path, self.trees, self.slack, journal, Generation::default())
     }
 }
 
@@ -132,7 +135,7 @@ impl Database {
             }
             begun => begun?,
         }
-        let database = Self::start(path, trees, journal, recent)?;
+        let database = Self::start(path, trees, files.slack, journal, recent)?;
         database.check_suspect_tables()?;
         Ok((database, found))
     }
@@ -172,6 +175,7 @@ impl Database {
     fn start(
         path: &Path,
         trees: [Tree; KEYSPACES.len()],
+        slack: Slack,
         journal: Journal<Directory>,
         recent: Generation,
     ) -> Result<Self, EngineError> {
@@ -185,6 +189,7 @@ impl Database {
             disk_space: DiskSpace::new(path.to_owned()),
             memory_max: AtomicU64::new(u64::MAX),
             tasks: Tasks::default(),
+            slack,
         });
         let upkeep = BackgroundThreads::start(&shared)?;
         Ok(Self { shared, _upkeep: upkeep })

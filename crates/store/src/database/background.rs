@@ -65,6 +65,12 @@ impl Limits {
             merged_flushes: if disk_bytes < SMALL_DISK_BYTES { 4 } else { 8 },
         }
     }
+
+    /// Returns true if the writer has filled a quarter of the next generation during a flush, or all of it during a merge.
+    fn is_backlog(&self, frozen: usize, active_bytes: u64, runs: usize) -> bool {
+        let is_flush_late = frozen > 1 || (frozen == 1 && active_bytes > self.memory_bytes / 4);
+        is_flush_late || runs > usize::from(self.merged_flushes)
+    }
 }
 
 #[derive(Default)]
@@ -142,6 +148,8 @@ pub struct BackgroundThreads {
 
 impl BackgroundThreads {
     pub fn start(shared: &Arc<DatabaseState>) -> Result<Self, EngineError> {
+        let database = Arc::downgrade(shared);
+        shared.slack.set_check(move || database.upgrade().is_some_and(|database| database.has_slack()));
         let mut upkeep = Self { shared: Arc::clone(shared), threads: Vec::new() };
         let jobs = [
             ("store-flush", DatabaseState::flush_all as fn(&DatabaseState)),
@@ -192,6 +200,16 @@ impl DatabaseState {
         let quarter = if disk_bytes < SMALL_DISK_BYTES { disk_bytes / 4 } else { 0 };
         let needed = self.disk_space.reserve().saturating_add(2 * self.pending_bytes());
         !self.disk_space.has_free(needed.max(quarter))
+    }
+
+    /// Returns true if flushes and merges are so far ahead of the writer that their pauses cannot make it wait.
+    fn has_slack(&self) -> bool {
+        let (frozen, is_closing) = {
+            let state = lock(&self.tasks.state);
+            (state.frozen.len(), state.is_closing)
+        };
+        let active_bytes = self.active().read().bytes as u64;
+        !(is_closing || self.limits().is_backlog(frozen, active_bytes, self.runs()) || self.is_room_scarce())
     }
 
     /// Returns true if there is no memory for another batch, because there is too little free space to flush the
@@ -332,6 +350,8 @@ impl DatabaseState {
             self.publish_tables(|view| drop(view.generations.pop()));
             // While a long merge is running, many flushes can add tables. The next merge needs space for all of them.
             self.update_merge_bytes();
+            // If a reader still has the generation, that reader frees it.
+            Arc::into_inner(oldest).into_iter().for_each(Generation::free);
         }
         match lock(&self.journal).retire(through) {
             // The next flush deletes the segments.
@@ -364,7 +384,7 @@ impl DatabaseState {
         let tree = &self.trees[keyspace as usize];
         let mut leftovers = lock(&self.tasks.leftovers);
         let first = tree.next_table_id();
-        add_tables(tree, span, entries).inspect_err(|_| {
+        add_tables(tree, span, &self.slack, entries).inspect_err(|_| {
             leftovers.push(LeftoverTables { keyspace, tables: first..tree.next_table_id() });
         })
     }
@@ -660,5 +680,26 @@ mod tests {
         }
         let merges = tree.next_table_id() - first - 4 * merged;
         assert!((1..=4).contains(&merges), "{merges} merges of {merged} tables");
+    }
+
+    #[test]
+    fn pauses_end_before_the_writer_would_have_to_wait() {
+        for limits in [Limits::of_disk(1 << 30), Limits::of_disk(1 << 40)] {
+            let (full, due) = (limits.memory_bytes, usize::from(limits.merged_flushes));
+            assert!(!limits.is_backlog(1, full / 8, 0), "a flush has just begun");
+            assert!(!limits.is_backlog(0, full / 2, due), "a merge has just begun");
+            assert!(limits.is_backlog(1, full / 2, 0));
+            assert!(limits.is_backlog(FROZEN_MAX, 0, 0));
+            assert!(limits.is_backlog(0, 0, RUNS_WITHOUT_PAUSE));
+        }
+    }
+
+    #[test]
+    fn a_database_has_slack_until_its_disk_is_nearly_full() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+        assert!(db.shared.slack.exists() || db.shared.is_room_scarce());
+        db.disk_space().keep_free(u64::MAX / 2);
+        assert!(!db.shared.slack.exists());
     }
 }

@@ -10,6 +10,7 @@ use lsm_tree::Slice;
 use super::batch::Change;
 use super::{KEYSPACES, KeyRange, Keyspace};
 use crate::sync::lock;
+use crate::yielding::yielding;
 
 /// The approximate memory of an entry, without the bytes of its key and value.
 const ENTRY_BYTES: usize = 128;
@@ -71,6 +72,12 @@ impl Generation {
     /// Creates an empty generation, for the writes after the batch `sequence`.
     pub fn after(sequence: u64) -> Self {
         Self(RwLock::new(Maps { sequence, ..Maps::default() }))
+    }
+
+    /// Offers the core to other threads in between, because a full generation takes dozens of milliseconds to free.
+    pub fn free(self) {
+        let maps = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
+        yielding(maps.keyspaces.into_iter().flatten()).for_each(drop);
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Maps> {

@@ -6,8 +6,9 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
@@ -17,6 +18,10 @@ use lsm_tree::{SequenceNumberCounter, Tree};
 use crate::yielding::Turns;
 
 const SYNC_STEP_BYTES: usize = 512 << 10;
+/// A request waits for the disk several times. Without a pause after each step, it would wait for another step each time.
+const PAUSE_FACTOR: u32 = 3;
+/// After a stall of the disk, a longer pause would only delay the work.
+const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// A flush and a merge take the numbers of their tables from one counter, so an unfinished table is among the newest few.
 const NEWEST_TABLES: u64 = 8;
 const FREE_STEP_BYTES: u64 = 4 << 20;
@@ -25,7 +30,22 @@ const REPLACED_TABLES_MAX: usize = 64;
 /// The maximum time that a merge waits until readers have released the tables that it has replaced.
 const READERS_WAIT: Duration = Duration::from_millis(100);
 
-/// Paces one flush or merge: it syncs the unfinished tables in small steps, and offers the core to other threads.
+/// Tells whether flushes and merges have time to pause. The trees are opened before their database, which therefore sets the
+/// check afterwards. Until then, nothing pauses.
+#[derive(Clone, Default)]
+pub struct Slack(Arc<AssertUnwindSafe<OnceLock<Box<dyn Fn() -> bool + Send + Sync>>>>);
+
+impl Slack {
+    pub fn set_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
+        self.0.get_or_init(|| Box::new(check));
+    }
+
+    pub fn exists(&self) -> bool {
+        self.0.get().is_some_and(|check| check())
+    }
+}
+
+/// Paces one flush or merge: it syncs the unfinished tables in small steps, pauses after each, and offers the core to other threads.
 #[derive(Clone)]
 pub struct Pacer {
     folder: PathBuf,
@@ -33,16 +53,21 @@ pub struct Pacer {
     /// The length of each of the newest tables at its last sync.
     synced: BTreeMap<u64, u64>,
     unsynced_bytes: usize,
+    /// `None`: the work has not begun.
+    step_began: Option<Instant>,
+    slack: Slack,
     turns: Turns,
 }
 
 impl Pacer {
-    pub fn new(tree: &Tree) -> Self {
+    pub fn new(tree: &Tree, slack: &Slack) -> Self {
         Self {
             folder: tree.config.path.join("tables"),
             next_table: tree.table_id_counter.clone(),
             synced: BTreeMap::new(),
             unsynced_bytes: 0,
+            step_began: None,
+            slack: slack.clone(),
             turns: Turns::default(),
         }
     }
@@ -50,11 +75,20 @@ impl Pacer {
     /// The flush or merge must fail after an error: the sync at the end of the table may not report it again.
     pub fn before_entry(&mut self, bytes: usize) -> io::Result<()> {
         self.turns.yield_if_due();
+        let began = *self.step_began.get_or_insert_with(Instant::now);
         self.unsynced_bytes += bytes;
         if self.unsynced_bytes < SYNC_STEP_BYTES {
             return Ok(());
         }
-        self.unsynced_bytes = 0;
+        self.sync_new_tables()?;
+        if self.slack.exists() {
+            thread::sleep((PAUSE_FACTOR * began.elapsed()).min(PAUSE_MAX));
+        }
+        (self.unsynced_bytes, self.step_began) = (0, None);
+        Ok(())
+    }
+
+    fn sync_new_tables(&mut self) -> io::Result<()> {
         let next = self.next_table.get();
         let newest = next.saturating_sub(NEWEST_TABLES)..next;
         self.synced.retain(|table, _| newest.contains(table));
@@ -153,7 +187,7 @@ mod tests {
 
     /// Adds a table that is being written. It is `/dev/null`, which refuses syncs, so each sync shows as an error.
     fn add_unfinished_table(tree: &Tree) {
-        let path = Pacer::new(tree).folder.join(tree.table_id_counter.next().to_string());
+        let path = Pacer::new(tree, &Slack::default()).folder.join(tree.table_id_counter.next().to_string());
         std::os::unix::fs::symlink("/dev/null", path).expect("a link");
     }
 
@@ -161,7 +195,7 @@ mod tests {
     fn a_new_table_is_synced_after_a_step_and_not_again_unless_it_grows() {
         let dir = tempfile::tempdir().expect("a directory");
         let tree = Caches::default().create(dir.path()).expect("a tree");
-        let mut pacer = Pacer::new(&tree);
+        let mut pacer = Pacer::new(&tree, &Slack::default());
         let _deleted = tree.table_id_counter.next();
         add_unfinished_table(&tree);
 
@@ -171,12 +205,28 @@ mod tests {
     }
 
     #[test]
+    fn flushes_and_merges_ask_for_slack_after_each_step() {
+        let (dir, caches) = (tempfile::tempdir().expect("a directory"), Caches::default());
+        let tree = caches.create(dir.path()).expect("a tree");
+        let (asked, questions) = std::sync::mpsc::channel();
+        caches.slack.set_check(move || asked.send(()).is_ok());
+        for sequence in 1..=2 {
+            let value = Slice::from(vec![7; SYNC_STEP_BYTES / 2]);
+            let entries = (0..6).map(|key| Ok((Slice::from([key]), sequence, Some(value.clone()))));
+            add_tables(&tree, TableSpan::Any, &caches.slack, entries).expect("flushed");
+            assert_eq!(questions.try_iter().count(), 3);
+        }
+        tree.major_compact(u64::MAX, DROP_OLD_VERSIONS).expect("merged");
+        assert_eq!(questions.try_iter().count(), 3);
+    }
+
+    #[test]
     fn flushes_and_merges_fail_if_one_of_their_syncs_fails() {
         let dir = tempfile::tempdir().expect("a directory");
         let tree = Caches::default().create(dir.path()).expect("a tree");
         let flush = |sequence| {
             let entry = (Slice::from("key"), sequence, Some(Slice::from(vec![7; SYNC_STEP_BYTES])));
-            add_tables(&tree, TableSpan::Any, std::iter::once(Ok(entry)))
+            add_tables(&tree, TableSpan::Any, &Slack::default(), std::iter::once(Ok(entry)))
         };
         assert!(flush(1).is_ok() && flush(2).is_ok());
         add_unfinished_table(&tree);

@@ -19,7 +19,7 @@ use lsm_tree::{
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
-use super::pacing::{PacedMerges, Pacer};
+use super::pacing::{PacedMerges, Pacer, Slack};
 use crate::file_system::sync_directory;
 
 /// The size of the block cache for all keyspaces.
@@ -40,6 +40,7 @@ type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<Slice>> + Send + Sync;
 pub struct Caches {
     cache: Arc<Cache>,
     files: Arc<DescriptorTable>,
+    pub slack: Slack,
 }
 
 impl Default for Caches {
@@ -47,6 +48,7 @@ impl Default for Caches {
         Self {
             cache: Arc::new(Cache::with_capacity_bytes(CACHE_BYTES)),
             files: Arc::new(DescriptorTable::new(FILES_MAX)),
+            slack: Slack::default(),
         }
     }
 }
@@ -72,7 +74,7 @@ impl Caches {
         let AnyTree::Standard(tree) = config.open()? else {
             return Err(EngineError::damaged(path, "it has values in files of their own"));
         };
-        merges.0.get_or_init(|| Pacer::new(&tree));
+        merges.0.get_or_init(|| Pacer::new(&tree, &self.slack));
         Ok(tree)
     }
 }
@@ -236,9 +238,10 @@ impl TableSpan {
 pub fn add_tables(
     tree: &Tree,
     span: TableSpan,
+    slack: &Slack,
     entries: impl Iterator<Item = Result<(Slice, u64, Option<Slice>), EngineError>>,
 ) -> Result<(), EngineError> {
-    let (mut pacer, mut failure) = (Pacer::new(tree), None);
+    let (mut pacer, mut failure) = (Pacer::new(tree, slack), None);
     let mut values = entries
         .map(|entry| {
             let (key, sequence, value) = entry.map_err(|error| {
@@ -286,7 +289,7 @@ mod tests {
                 super::Caches::default().create(&dir.path().join(format!("{span:?}"))).expect("a tree");
             let entries =
                 (0..=u8::MAX).map(|first| Ok((Slice::from([first, 7]), 1, Some(Slice::from([first])))));
-            add_tables(&tree, span, entries).expect("written");
+            add_tables(&tree, span, &Slack::default(), entries).expect("written");
             assert_eq!(tree.current_version().iter_tables().count(), tables, "{span:?}");
             let found = Tables::of(&tree).range((Bound::Unbounded, Bound::Unbounded));
             assert_eq!(found.filter(Result::is_ok).count(), 256, "{span:?}");
