@@ -86,7 +86,7 @@ impl<'a> Director<'a> {
 
     pub async fn run(mut self) -> Result<Report, PlayError> {
         let mut collectors = self.counters.start(self.test_cluster.nodes.iter().map(|node| node.http));
-        let mut running_clients = self.client_tasks.start();
+        let running_clients = self.client_tasks.start();
         for fault in &self.scenario.fault {
             self.schedule_at(fault.at().ns(), Action::InjectFault(Box::new(fault.clone())));
         }
@@ -109,7 +109,8 @@ impl<'a> Director<'a> {
         (self.progress)("faults end, and clients stop");
         self.close.send_replace(true);
         self.end_all_faults().await?;
-        while running_clients.join_next().await.is_some() {}
+        // This passes the panic of a client on. Otherwise, a run without any write would be green.
+        running_clients.join_all().await;
         collectors.abort_all();
         self.finish().await
     }

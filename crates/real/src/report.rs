@@ -149,7 +149,7 @@ fn find_unmet(scenario: &Scenario, fault_log: &FaultLog, counters: &BTreeMap<Str
     unmet
 }
 
-const FAULTS: [(&str, &str); 17] = [
+const FAULTS: [(&str, &str); 21] = [
     ("crashes", "crash"),
     ("restarts", "restart"),
     ("partitions", "partition"),
@@ -167,6 +167,10 @@ const FAULTS: [(&str, &str); 17] = [
     ("late_links", "late_link"),
     ("joins", "join"),
     ("leaves", "leave"),
+    ("kills", "kill"),
+    ("suspends", "suspend"),
+    ("replacements", "replace"),
+    ("removals", "remove"),
 ];
 
 fn seconds(ms: u64) -> String {
@@ -211,5 +215,30 @@ impl fmt::Display for Report {
             (None, _) => format!("{lost} of {acked} acknowledged writes were lost"),
         };
         write!(f, "verdict       {verdict}: {summary}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_sim::scenario::Counter;
+
+    use super::*;
+
+    #[test]
+    fn an_expected_fault_must_have_been_injected() {
+        let text = include_str!("../../../sim-scenarios/shopping-cart.toml");
+        let mut scenario = Scenario::parse("cart", text).expect("a scenario");
+        for (counter, fault) in [
+            (Counter::Kills, "kill"),
+            (Counter::Suspends, "suspend"),
+            (Counter::Replacements, "replace"),
+            (Counter::Removals, "remove"),
+        ] {
+            scenario.expect.happened = [(counter, 1)].into();
+            let mut log = FaultLog::default();
+            assert_eq!(find_unmet(&scenario, &log, &BTreeMap::new()).len(), 1, "{fault}");
+            log.record_injected(fault);
+            assert_eq!(find_unmet(&scenario, &log, &BTreeMap::new()), [""; 0]);
+        }
     }
 }

@@ -3,7 +3,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_node::{ClusterReport, ConfigFile, Member, QuorumSetting, Report};
 use cartwheel_sim::Scenario;
-use cartwheel_sim::scenario::{Fault, NemesisSpec, Span};
+use cartwheel_sim::scenario::{Fault, KindSpec, NemesisSpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::time::sleep;
 
@@ -37,6 +37,10 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
     }
     if scenario.listing.is_some() {
         return unplayable("listing", "real runs do not support listings; leave it out".to_owned());
+    }
+    if let KindSpec::DataTypes { .. } = scenario.workload.kind {
+        let what = "real runs do not support data types; choose another workload";
+        return unplayable("workload.data_types", what.to_owned());
     }
     if scenario.cluster.last_write_wins {
         return unplayable(
@@ -176,4 +180,19 @@ fn machine(scenario: &Scenario, number: u32) -> Machine {
         draws.between(0, 2 * offset_max_ms).cast_signed() - offset_max_ms.cast_signed()
     });
     Machine { small_disk, clock_ms }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scenario_with_data_types_is_rejected() {
+        let text = include_str!("../../../sim-scenarios/datatypes/set.toml");
+        let result = check(&Scenario::parse("set", text).expect("a scenario"));
+        assert!(
+            matches!(result, Err(PlayError::Unplayable { key: "workload.data_types", .. })),
+            "{result:?}"
+        );
+    }
 }
