@@ -78,7 +78,7 @@ pub struct Config {
     /// The maximum number of records in flight to their homes.
     pub handoff_batch_max: u32,
     /// The delay before a node asks all members whether a tombstone can be reaped, and again before it asks them to confirm
-    /// that. The delay must be longer than any request runs, and longer than any message is under way. `None`: tombstones
+    /// that. Safety does not depend on it, but members do not agree while a request for the key runs. `None`: tombstones
     /// are kept for ever.
     pub reap_after: Option<Duration>,
     /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node throttles

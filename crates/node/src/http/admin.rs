@@ -205,7 +205,7 @@ pub(super) fn status_of(refused: &AdminError) -> StatusCode {
         "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
         "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,
         "already_active" | "not_active" | "status" | "too_few_members" | "nothing_to_do" | "changed"
-        | "switching" | "exists" => StatusCode::CONFLICT,
+        | "exists" => StatusCode::CONFLICT,
         "not_kept" | "storage_failed" => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
