@@ -226,8 +226,8 @@ mod tests {
 
     #[test]
     fn an_expected_fault_must_have_been_injected() {
-        let text = include_str!("../../../sim-scenarios/shopping-cart.toml");
-        let mut scenario = Scenario::parse("cart", text).expect("a scenario");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim-scenarios/shopping-cart.toml");
+        let mut scenario = Scenario::load(path.as_ref()).expect("a scenario");
         for (counter, fault) in [
             (Counter::Kills, "kill"),
             (Counter::Suspends, "suspend"),

@@ -188,8 +188,8 @@ mod tests {
 
     #[test]
     fn a_scenario_with_data_types_is_rejected() {
-        let text = include_str!("../../../sim-scenarios/datatypes/set.toml");
-        let result = check(&Scenario::parse("set", text).expect("a scenario"));
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim-scenarios/datatypes/set.toml");
+        let result = check(&Scenario::load(path.as_ref()).expect("a scenario"));
         assert!(
             matches!(result, Err(PlayError::Unplayable { key: "workload.data_types", .. })),
             "{result:?}"
