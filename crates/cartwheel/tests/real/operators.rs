@@ -34,7 +34,7 @@ fn refused_commands_print_one_line_with_a_solution() {
     );
     assert_refused(node.cluster_command(&["join", "n2"]), 1, "n2 is member; it must be joining");
     assert_refused(node.cluster_command(&["set", "n2"]), 2, "nothing to set; give --weight, --zone or both");
-    assert_refused(node.cluster_command(&["commit"]), 1, "no changes are staged");
+    assert_refused(node.cluster_command(&["commit"]), 1, "nothing is prepared");
     let nobody = free_address().to_string();
     let output = cartwheel().args(["cluster", "status", "--node", &nobody]).output().expect("the binary");
     assert_refused(output, 1, "cannot connect");
