@@ -33,7 +33,9 @@ const READERS_WAIT: Duration = Duration::from_millis(100);
 /// Tells whether flushes and merges have time to pause. The trees are opened before their database, which therefore sets the
 /// check afterwards. Until then, nothing pauses.
 #[derive(Clone, Default)]
-pub struct Slack(Arc<AssertUnwindSafe<OnceLock<Box<dyn Fn() -> bool + Send + Sync>>>>);
+pub struct Slack(Arc<AssertUnwindSafe<OnceLock<SlackCheck>>>);
+
+type SlackCheck = Box<dyn Fn() -> bool + Send + Sync>;
 
 impl Slack {
     pub fn set_check(&self, check: impl Fn() -> bool + Send + Sync + 'static) {
