@@ -2,6 +2,7 @@
 
 mod checks;
 mod counter;
+mod expect;
 mod faults;
 mod first_ring;
 pub mod latency;
@@ -13,12 +14,11 @@ mod visits;
 mod workload;
 mod write;
 
-use std::collections::BTreeMap;
-
 use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
 pub use counter::Counter;
+pub use expect::ExpectSpec;
 pub use faults::{DiskDamage, Fault, FaultKind, NemesisSpec, TypeStep};
 pub use latency::Latency;
 pub use parse::ScenarioError;
@@ -345,21 +345,4 @@ pub struct MuseumSpec {
     pub flaw: String,
     /// The names of the oracles. All of them must detect the bug.
     pub oracles: Vec<String>,
-}
-
-/// The section `[expect]`. By default, no acknowledged write may be lost, and the replicas of each key must be equal
-/// at the end.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ExpectSpec {
-    /// Only acknowledged writes count. Scenarios that study how writes are lost set this.
-    pub lost_writes_min: u64,
-    /// Only acknowledged writes count. The default is 0, or unlimited if `lost_writes_min` is set.
-    pub lost_writes_max: Option<u64>,
-    /// A key counts if its replicas differ at the end of the run.
-    pub diverged_keys_max: u64,
-    /// The minimum share of successful requests.
-    pub availability_min: Probability,
-    /// The minimum number of events of each kind. A run without hints, for example, proves nothing about hint delivery.
-    pub happened: BTreeMap<Counter, u64>,
 }

@@ -3,6 +3,7 @@
 //! Every run has two phases. In the first phase, clients send requests and faults are injected, while oracles check
 //! what the nodes promise at all times. Then all faults end, and the cluster must converge within a time limit.
 
+mod calls;
 mod client_timeout;
 mod clock;
 mod convergence;
@@ -19,6 +20,7 @@ pub mod nemesis;
 mod network;
 mod operator;
 mod oracle;
+mod outcome;
 mod process;
 mod queue;
 mod recorder;
@@ -33,16 +35,15 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cartwheel_check::{Copies, Copy, Outcome};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest};
-use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Key, Outbox, Output};
+use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Outbox, Output};
 
+use self::calls::Call;
 use self::copy_processes::{CopyEvent, CopyProcesses};
-use self::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
+use self::event_seeds::EventSeeds;
 use self::faults::FaultEnd;
 pub use self::listener::{NodeEvent, run_heard};
 use self::listings::Listings;
@@ -56,7 +57,7 @@ use self::recorder::Recorder;
 use self::rest::RestPhase;
 pub use self::snapshot::{replay, run_recorded};
 use self::streams::Streams;
-use self::workload::{Clients, NextStep, OutgoingRequest};
+use self::workload::Clients;
 use crate::scenario::{Counter, Fault, Scenario};
 use crate::views::report::Report;
 use crate::views::timeline::Timeline;
@@ -123,17 +124,6 @@ pub(crate) enum Event {
     SettingTask { task: usize },
     BeginListing,
     ContinueListing { node: u32, start: u32, call: CallId },
-}
-
-#[derive(Clone, Copy, Debug)]
-struct Call {
-    client: usize,
-    node: u32,
-    has_reached_node: bool,
-    /// The client gives up at this time if the node is paused.
-    expires_ns: u64,
-    /// The random numbers of the response are derived from this seed of the request.
-    seed: EventSeed,
 }
 
 struct Simulator<'a> {
@@ -497,101 +487,6 @@ impl<'a> Simulator<'a> {
         self.count(counter);
     }
 
-    /// `None`: the connection breaks, which also takes a while to notice.
-    fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        let Some(Call { seed, .. }) = self.calls.get(&call).copied() else { return };
-        let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
-        let at = self.now + self.scenario.network.latency.sample(&mut seed.draws());
-        self.queue.push(at, Event::Response { call, result });
-    }
-
-    fn send_request(&mut self, client: usize, ask: OutgoingRequest) {
-        let call = self.next_call();
-        let node = ask.node as u32;
-        let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
-        let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
-        let expires_ns = self.call_expires_ns(arrives_ns);
-        self.calls.insert(call, Call { client, node, has_reached_node: false, expires_ns, seed });
-        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout: None };
-        self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
-        if let Some(after) = ask.crash_after {
-            self.schedule(after.ns(), Event::ClientCrash { call });
-        }
-        self.queue.push(arrives_ns, Event::Request { node, request: Box::new(request) });
-        if self.processes[node as usize].paused_until_ns > self.now {
-            self.queue.push(expires_ns, Event::ClientTimeout { call });
-        }
-    }
-
-    /// After its restart, the client repeats the request.
-    fn crash_client(&mut self, call: CallId) {
-        let Some(Call { client, .. }) = self.calls.remove(&call) else { return };
-        self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
-        let downtime = self.clients.on_crash(client);
-        self.schedule(downtime, Event::ClientRestart { client });
-    }
-
-    fn on_request(&mut self, node: u32, request: ClientRequest) {
-        if self.processes[node as usize].node.is_none() {
-            return self.break_connection(request.call);
-        }
-        if let Some(call) = self.calls.get_mut(&request.call) {
-            call.has_reached_node = true;
-        }
-        self.handle(node, Input::Client(request));
-    }
-
-    /// Call this if the node of `call` is down.
-    fn break_connection(&mut self, call: CallId) {
-        self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
-        self.respond(call, None);
-    }
-
-    fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
-        let Some(Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
-        if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
-            self.timeline.record_request(self.now, self.now - began);
-        }
-        let next = self.clients.on_response(client, self.now, result, has_reached_node);
-        self.schedule_client(client, next);
-    }
-
-    fn schedule_client(&mut self, client: usize, next: NextStep) {
-        match next {
-            NextStep::Ask(ask) => self.send_request(client, ask),
-            NextStep::Think(pause) => self.schedule(pause, Event::Visit { client }),
-            NextStep::Rest => {}
-        }
-    }
-
-    /// Returns the final state of each key on each of its homes, for the checker.
-    fn copies(&self) -> Copies {
-        let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.latest_ring());
-        let copy = |node, state: &Siblings| Copy { node, versions: truth.of_siblings(state).collect() };
-        // If the scenario does not let the homes of a key converge, the checker gets their merged state instead.
-        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
-        let copies = |key: &Key| {
-            let states = self.home_states(&ring, key);
-            if cluster.converges() {
-                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
-            }
-            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
-            vec![copy("all homes".into(), &merged)]
-        };
-        self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
-    }
-
-    fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
-        let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
-        homes.iter().map(move |home| (*home, self.processes[home.0 as usize - 1].disk.read(key)))
-    }
-
-    fn hints_left(&self) -> u64 {
-        let existing = self.processes.iter().filter(|process| process.exists);
-        existing.map(|process| process.disk.hints() as u64).sum()
-    }
-
     /// Remembers the ring that `node` uses now. Messages that are based on an earlier one can still be under way.
     fn update_ring(&mut self, node: u32) {
         if let Some(core) = &self.processes[node as usize].node {
@@ -622,50 +517,5 @@ impl<'a> Simulator<'a> {
     fn latest_ring(&self) -> Ring {
         let rings = self.processes.iter().filter_map(Process::status).map(|status| &status.cluster().ring);
         rings.max_by_key(|ring| ring.version()).unwrap_or(&self.processes[0].config.ring).clone()
-    }
-
-    fn report(mut self) -> Report {
-        let (gets, puts) = self.clients.requests();
-        let history = &*self.oracle.with_known_outcomes(self.clients.history());
-        let mut verdict = self.oracle.check_history(self.clients.truth(), history, &self.copies());
-        let replacement = |lost| self.oracle.version_drops.replacement(lost);
-        self.clients.remove_overwritten(self.scenario, &mut verdict.lost, replacement);
-        let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
-        for (counter, count) in [
-            (Counter::MessagesLost, self.network.lost),
-            (Counter::MessagesDuplicated, self.network.duplicated),
-            (Counter::MessagesDelayed, self.network.delayed),
-            (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
-            (Counter::FalseSiblingsExplained, verdict.explained),
-            (Counter::Deletes, deletes.count() as u64),
-            (Counter::StaleReads, self.oracle.stale_reads.count),
-        ] {
-            if count > 0 {
-                self.counters.insert(counter, count);
-            }
-        }
-        self.counters.extend(self.clients.counters());
-        let ring = self.latest_ring();
-        let promises = self.inform(|oracle, snapshot| oracle.finish(snapshot, &ring, &verdict)).into_inner();
-        let report = Report {
-            scenario: self.scenario.name.clone(),
-            seed: self.seed,
-            flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
-            trace_digest: format!("{:032x}", self.digest.value()),
-            simulated_ns: self.now,
-            events: self.events,
-            messages_sent: self.network.sent,
-            bytes_received: self.bytes_received,
-            gets,
-            puts,
-            siblings_max: self.siblings_max,
-            hints_left: self.hints_left(),
-            unfinished: if self.converged { Vec::new() } else { self.pending_work().collect() },
-            promises,
-            counters: self.counters,
-            timeline: self.timeline.finish(self.now),
-            ..Report::default()
-        };
-        report.judge(verdict, &self.scenario.expect)
     }
 }

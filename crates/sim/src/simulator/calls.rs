@@ -1,0 +1,89 @@
+//! Carries the requests of clients to the nodes, and their responses back.
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::{Answer, ClientError, ClientRequest, Input};
+
+use super::event_seeds::{EventPlace, EventSeed, Subject};
+use super::workload::{NextStep, OutgoingRequest};
+use super::{Event, Simulator};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Call {
+    pub client: usize,
+    pub node: u32,
+    pub has_reached_node: bool,
+    /// The client gives up at this time if the node is paused.
+    pub expires_ns: u64,
+    /// The random numbers of the response are derived from this seed of the request.
+    pub seed: EventSeed,
+}
+
+impl Simulator<'_> {
+    /// `None`: the connection breaks, which also takes a while to notice.
+    pub(super) fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        let Some(Call { seed, .. }) = self.calls.get(&call).copied() else { return };
+        let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
+        let at = self.now + self.scenario.network.latency.sample(&mut seed.draws());
+        self.queue.push(at, Event::Response { call, result });
+    }
+
+    pub(super) fn send_request(&mut self, client: usize, ask: OutgoingRequest) {
+        let call = self.next_call();
+        let node = ask.node as u32;
+        let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
+        let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
+        let expires_ns = self.call_expires_ns(arrives_ns);
+        self.calls.insert(call, Call { client, node, has_reached_node: false, expires_ns, seed });
+        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout: None };
+        self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
+        if let Some(after) = ask.crash_after {
+            self.schedule(after.ns(), Event::ClientCrash { call });
+        }
+        self.queue.push(arrives_ns, Event::Request { node, request: Box::new(request) });
+        if self.processes[node as usize].paused_until_ns > self.now {
+            self.queue.push(expires_ns, Event::ClientTimeout { call });
+        }
+    }
+
+    /// After its restart, the client repeats the request.
+    pub(super) fn crash_client(&mut self, call: CallId) {
+        let Some(Call { client, .. }) = self.calls.remove(&call) else { return };
+        self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
+        let downtime = self.clients.on_crash(client);
+        self.schedule(downtime, Event::ClientRestart { client });
+    }
+
+    pub(super) fn on_request(&mut self, node: u32, request: ClientRequest) {
+        if self.processes[node as usize].node.is_none() {
+            return self.break_connection(request.call);
+        }
+        if let Some(call) = self.calls.get_mut(&request.call) {
+            call.has_reached_node = true;
+        }
+        self.handle(node, Input::Client(request));
+    }
+
+    /// Call this if the node of `call` is down.
+    pub(super) fn break_connection(&mut self, call: CallId) {
+        self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
+        self.respond(call, None);
+    }
+
+    pub(super) fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
+        let Some(Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
+            self.timeline.record_request(self.now, self.now - began);
+        }
+        let next = self.clients.on_response(client, self.now, result, has_reached_node);
+        self.schedule_client(client, next);
+    }
+
+    pub(super) fn schedule_client(&mut self, client: usize, next: NextStep) {
+        match next {
+            NextStep::Ask(ask) => self.send_request(client, ask),
+            NextStep::Think(pause) => self.schedule(pause, Event::Visit { client }),
+            NextStep::Rest => {}
+        }
+    }
+}
