@@ -35,7 +35,7 @@ allow cartwheel-flight "cartwheel-core cartwheel-wire"
 allow cartwheel-riak "cartwheel-core cartwheel-wire"
 allow cartwheel-http ""
 allow cartwheel-load "cartwheel-riak"
-allow cartwheel-sim "cartwheel-core cartwheel-check cartwheel-journal cartwheel-toml"
+allow cartwheel-sim "cartwheel-core cartwheel-check cartwheel-journal cartwheel-toml cartwheel-wire"
 allow cartwheel-node "cartwheel-core cartwheel-wire cartwheel-store cartwheel-flight cartwheel-riak cartwheel-toml"
 allow cartwheel-real "cartwheel-core cartwheel-check cartwheel-wire cartwheel-http cartwheel-sim cartwheel-node"
 # The feature `testing` also depends on the node, but it is off here.

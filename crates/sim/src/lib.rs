@@ -24,6 +24,10 @@ pub use views::report::Report;
 pub use views::timeline::TimelineEntry;
 pub use views::{replay, report, trace};
 
+/// The version of this build, such as `0.1.0 (91872ac5d2)`. A seed gives the same run only in the same build. Only a
+/// release build from a git repository names its commit.
+pub const BUILD: &str = env!("CARTWHEEL_BUILD");
+
 #[deprecated(note = "renamed to `NodeEvent`")]
 pub use self::NodeEvent as Lived;
 

@@ -6,6 +6,7 @@ mod expect;
 mod faults;
 mod first_ring;
 pub mod latency;
+mod nemesis;
 mod parse;
 mod progress;
 mod promise;
@@ -19,8 +20,10 @@ use serde::{Deserialize, Serialize};
 
 pub use counter::Counter;
 pub use expect::ExpectSpec;
-pub use faults::{DiskDamage, Fault, FaultKind, NemesisSpec, TypeStep};
+pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
+pub(crate) use first_ring::share;
 pub use latency::Latency;
+pub use nemesis::{FaultKind, NemesisSpec};
 pub use parse::ScenarioError;
 pub use promise::Promise;
 pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
@@ -85,14 +88,20 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Returns whether `restore_disk`, `start_copy` or `copy_beside` is listed, or can be drawn by the nemesis.
+    /// Returns the listed faults. Those in `then` take the place of their `after` fault, and their `at` is a delay.
+    pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
+        self.fault.iter().flat_map(Fault::parts)
+    }
+
+    /// Returns whether a fault that needs an old copy of a running node's disk is listed, or can be drawn by the nemesis.
     pub fn may_restore_disks(&self) -> bool {
         let is_copy = |fault: &Fault| {
             matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
+                || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
         };
         let draws_copies =
             |nemesis: NemesisSpec| nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside > 0;
-        self.fault.iter().any(is_copy) || self.nemesis.is_some_and(draws_copies)
+        self.all_faults().any(is_copy) || self.nemesis.is_some_and(draws_copies)
     }
 
     /// Returns whether any bucket can discard writes that no client has seen. The promises that rely on remembering
@@ -115,7 +124,7 @@ impl Scenario {
             }
             _ => false,
         };
-        self.cluster.last_write_wins || self.fault.iter().any(forgets)
+        self.cluster.last_write_wins || self.all_faults().any(forgets)
     }
 }
 
@@ -135,6 +144,12 @@ pub struct ClusterSpec {
     /// partition, until the first change of members.
     #[serde(default)]
     pub old_ring: bool,
+    /// The number of zones. The nodes are in them by turns: n1 in the first, n2 in the second. With 0 there are none.
+    #[serde(default)]
+    pub zones: u32,
+    /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
+    #[serde(default)]
+    pub weights: Vec<u16>,
     /// R, the number of nodes that must answer a get.
     #[serde(default)]
     pub r: QuorumSpec,
@@ -290,7 +305,7 @@ impl Default for NetworkSpec {
     }
 }
 
-/// The section `[disk]`, which sets how long operations take.
+/// The section `[disk]`, which sets how long operations take, and the limits of the store.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct DiskSpec {
@@ -302,6 +317,17 @@ pub struct DiskSpec {
     pub sync: Latency,
     /// If this is set, the disk is a single device that serves all operations one by one.
     pub device: Option<DeviceSpec>,
+    /// The space that each update takes in the journal, in bytes. With the default of 8, a batch fits into one page.
+    pub update_bytes: u32,
+    /// An update fails if the encoded record would have more bytes. This and the next limits are at most those of the
+    /// real store, which are also the defaults.
+    pub record_bytes_max: u32,
+    /// An update fails if a causal history, or the clock of a data type, would have more entries.
+    pub vector_entries_max: u32,
+    /// A page of records takes no further one once their values have this many bytes.
+    pub page_bytes_max: u32,
+    /// A page of a listing ends after this many entries were looked at, even if none of them was wanted.
+    pub scanned_entries_max: u32,
 }
 
 /// Additional times of a disk that is a single device.
@@ -321,6 +347,11 @@ impl Default for DiskSpec {
             write: Latency::Fixed { value: Span::from_us(10) },
             sync: Latency::LogNormal { median: Span::from_ms(2), sigma: 0.5 },
             device: None,
+            update_bytes: 8,
+            record_bytes_max: cartwheel_wire::limits::RECORD_BYTES_MAX as u32,
+            vector_entries_max: cartwheel_wire::limits::VECTOR_ENTRIES_MAX as u32,
+            page_bytes_max: 1 << 20,
+            scanned_entries_max: 16_384,
         }
     }
 }

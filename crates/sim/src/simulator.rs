@@ -10,8 +10,11 @@ mod convergence;
 mod copy_processes;
 mod device;
 mod disk;
+mod disk_errors;
 mod event_seeds;
+mod fault_log;
 mod faults;
+mod healing;
 mod latency;
 mod listener;
 mod listings;
@@ -29,6 +32,7 @@ pub mod search;
 mod settings;
 mod snapshot;
 pub mod streams;
+mod triggers;
 pub mod workload;
 
 use std::collections::BTreeMap;
@@ -44,7 +48,9 @@ use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Inp
 use self::calls::Call;
 use self::copy_processes::{CopyEvent, CopyProcesses};
 use self::event_seeds::EventSeeds;
-use self::faults::FaultEnd;
+use self::fault_log::{FaultLog, Origin};
+use self::faults::{FaultEnd, Rollback};
+use self::healing::Healing;
 pub use self::listener::{NodeEvent, run_heard};
 use self::listings::Listings;
 use self::nemesis::Nemesis;
@@ -57,6 +63,7 @@ use self::recorder::Recorder;
 use self::rest::RestPhase;
 pub use self::snapshot::{replay, run_recorded};
 use self::streams::Streams;
+use self::triggers::AimedFault;
 use self::workload::Clients;
 use crate::scenario::{Counter, Fault, Scenario};
 use crate::views::report::Report;
@@ -94,6 +101,7 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
 /// - `Visit` begins nothing after the first phase. `BeginListing` recurs until then, each time on the next node.
 /// - `ClientCrash` has no effect after the response. On `ClientRestart`, the client repeats its request.
 /// - `Fault` has an index into the scenario's list. `NemesisFault` draws a fault, and the time of the next one.
+/// - `PartOfFault` is a repetition, or a fault that has waited for an event. `CheckHealing` looks for one such event.
 /// - No fault begins after `AllFaultsEnd`.
 /// - `CopyDisks` serves the faults that restore an old copy later.
 /// - On `StartOver`, a node that has found its disk to be an old copy starts again on an empty disk.
@@ -112,7 +120,8 @@ pub(crate) enum Event {
     ClientTimeout { call: CallId },
     ClientRestart { client: usize },
     Fault { index: usize },
-    RepeatedFault(Box<Fault>),
+    PartOfFault(Origin, Box<Fault>),
+    CheckHealing,
     NemesisFault,
     FaultEnd(FaultEnd),
     AllFaultsEnd,
@@ -139,6 +148,10 @@ struct Simulator<'a> {
     clients: Clients,
     nemesis: Option<Nemesis>,
     nemesis_faults: Vec<Fault>,
+    fault_log: FaultLog,
+    aimed_faults: Vec<AimedFault>,
+    healing: Healing,
+    rollbacks: Vec<Rollback>,
     /// The end of the current or last rolling restart.
     rolling_restart_until: u64,
     oracle: Oracle,
@@ -185,6 +198,10 @@ impl<'a> Simulator<'a> {
             clients: Clients::new(workload, &scenario.visit, cluster.nodes as usize, streams),
             nemesis: scenario.nemesis.map(nemesis),
             nemesis_faults: Vec::new(),
+            fault_log: FaultLog::new(scenario),
+            aimed_faults: Vec::new(),
+            healing: Healing::default(),
+            rollbacks: Vec::new(),
             rolling_restart_until: 0,
             oracle: Oracle::new(scenario),
             copy_processes: CopyProcesses::default(),
@@ -250,17 +267,19 @@ impl<'a> Simulator<'a> {
         self
     }
 
-    /// If `event` is for a node that is paused now, the function returns the end of the pause.
+    /// If `event` is for a node that is paused now, or for a disk that stalls, the function returns the end of the wait.
     fn paused_until(&self, event: &Event) -> Option<u64> {
-        let (Event::Deliver { to: node, .. }
-        | Event::Storage { node, .. }
-        | Event::Synced { node, .. }
-        | Event::Timer { node, .. }
-        | Event::Request { node, .. }) = event
-        else {
-            return None;
+        let process = |node: &u32| &self.processes[*node as usize];
+        let of_disk =
+            |node, op| process(node).paused_until_ns.max(process(node).disk_errors.stalled_until(op));
+        let until = match event {
+            Event::Deliver { to: node, .. } | Event::Timer { node, .. } | Event::Request { node, .. } => {
+                process(node).paused_until_ns
+            }
+            Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
+            Event::Synced { node, .. } => of_disk(node, None),
+            _ => return None,
         };
-        let until = self.processes[*node as usize].paused_until_ns;
         (until > self.now).then_some(until)
     }
 
@@ -298,12 +317,13 @@ impl<'a> Simulator<'a> {
                 let ask = self.clients.ask(client);
                 self.send_request(client, ask);
             }
-            Event::Fault { index } => self.inject(&self.scenario.fault[index].clone()),
-            Event::RepeatedFault(fault) => {
+            Event::Fault { index } => self.inject(FaultLog::listed(index), &self.scenario.fault[index]),
+            Event::PartOfFault(origin, fault) => {
                 if self.is_fault_phase() {
-                    self.inject(&fault);
+                    self.inject(origin, &fault);
                 }
             }
+            Event::CheckHealing => self.check_healing(),
             Event::NemesisFault => self.inject_random_fault(),
             Event::FaultEnd(end) => self.end_fault(end),
             Event::AllFaultsEnd => self.end_all_faults(),
@@ -383,6 +403,9 @@ impl<'a> Simulator<'a> {
         for output in outbox.outputs_mut() {
             self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
             self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
+            if !self.aimed_faults.is_empty() {
+                self.watch_output(node, output);
+            }
             match output {
                 Output::Reply(reply) => {
                     let result = mem::replace(&mut reply.result, Err(ClientError::NoType));
@@ -474,15 +497,7 @@ impl<'a> Simulator<'a> {
             CoreEvent::BackgroundThrottled { .. } => Counter::BackgroundThrottles,
             CoreEvent::RecordDamaged { .. } => Counter::RecordsDamaged,
             CoreEvent::RecordMended { .. } => Counter::RecordsMended,
-            CoreEvent::BackgroundRecovered
-            | CoreEvent::Alive { .. }
-            | CoreEvent::StorageFailed
-            | CoreEvent::SiblingsLarge { .. }
-            | CoreEvent::OldCopy { .. }
-            | CoreEvent::MemberChanged { .. }
-            | CoreEvent::LastWriteWins { .. }
-            | CoreEvent::MetadataChanged
-            | CoreEvent::Foreign { .. } => return,
+            _ => return,
         };
         self.count(counter);
     }

@@ -46,7 +46,8 @@ impl PowerCut {
             8 => Self::SizesOnly,
             9 => Self::NamesOnly,
             10 => Self::ContentsOnly,
-            _ => Self::Some(draw(usize::MAX) as u64),
+            // The bound is the same for every size of `usize`, so that the result is too.
+            _ => Self::Some(draw(1 << 31) as u64),
         }
     }
 

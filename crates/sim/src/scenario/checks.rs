@@ -6,7 +6,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{InvalidRequest, Quorum, id::NodeId};
 
-use super::{Fault, Promise, Scenario, Span};
+use super::{DiskSpec, Fault, Promise, Scenario, Span};
 
 const NODES_MAX: u32 = 1_000;
 
@@ -19,6 +19,7 @@ impl Scenario {
         self.disk.read.check("disk.read")?;
         self.disk.write.check("disk.write")?;
         self.disk.sync.check("disk.sync")?;
+        self.check_store_limits()?;
         self.workload.check()?;
         self.check_progress()?;
         self.check_visits()?;
@@ -45,6 +46,7 @@ impl Scenario {
         if let Err(error) = Ring::new(&[NodeId(1)], cluster.partitions, 1) {
             return wrong("partitions", error.to_string());
         }
+        cluster.weights.iter().try_for_each(|weight| check_nonzero("cluster.weights", (*weight).into()))?;
         check_nonzero("cluster.suspect_after", cluster.suspect_after.into())?;
         check_range("cluster.spares", cluster.spares, 0..=NODES_MAX - cluster.nodes, None)?;
         if cluster.swim_interval.ns() < 10_000_000 {
@@ -69,6 +71,20 @@ impl Scenario {
             check_interval("cluster.reap_after", cluster.reap_after)?;
         }
         check_interval("cluster.hint_interval", cluster.hint_interval)
+    }
+
+    fn check_store_limits(&self) -> Result<(), (String, String)> {
+        let (disk, real) = (&self.disk, DiskSpec::default());
+        check_range("disk.update_bytes", disk.update_bytes, 8..=1 << 16, None)?;
+        let limits = [
+            ("disk.record_bytes_max", disk.record_bytes_max, real.record_bytes_max),
+            ("disk.vector_entries_max", disk.vector_entries_max, real.vector_entries_max),
+            ("disk.page_bytes_max", disk.page_bytes_max, real.page_bytes_max),
+            ("disk.scanned_entries_max", disk.scanned_entries_max, real.scanned_entries_max),
+        ];
+        limits
+            .into_iter()
+            .try_for_each(|(key, value, max)| check_range(key, value, 1..=max, Some("the real store")))
     }
 
     fn check_museum(&self) -> Result<(), (String, String)> {
@@ -118,6 +134,17 @@ impl Scenario {
         positive("nemesis.lasts", nemesis.lasts)
     }
 
+    fn check_aimed_faults(&self, faults: &[Fault]) -> Result<(), (String, String)> {
+        if faults.is_empty() || faults.iter().any(|fault| matches!(fault, Fault::After { .. })) {
+            return Err((".after.then".into(), "allowed: one or more faults other than `after`".into()));
+        }
+        faults.iter().enumerate().try_for_each(|(index, fault)| {
+            // A delay may reach beyond the run. The report then says that the fault never struck.
+            let checked = self.check_fault(&fault.clone().struck_at(Span::default()));
+            checked.map_err(|(key, message)| (format!(".after.then[{index}]{key}"), message))
+        })
+    }
+
     /// The key of an error is relative to the fault.
     fn check_fault(&self, fault: &Fault) -> Result<(), (String, String)> {
         let wrong = |key: &str, message: String| Err((key.to_owned(), message));
@@ -140,10 +167,15 @@ impl Scenario {
                 let message = format!("{confirms}; allowed: 0 to {n} (cluster.n)");
                 return wrong(&format!(".{}.node_confirms", fault.name()), message);
             }
-            Fault::SetBucketProps { bucket, .. } | Fault::SetProps { bucket, .. } if *bucket >= buckets => {
+            Fault::SetBucketProps { bucket, .. }
+            | Fault::SetProps { bucket, .. }
+            | Fault::SetQuorums { bucket, .. }
+            | Fault::ResetProps { bucket, .. }
+                if *bucket >= buckets =>
+            {
                 let last = buckets - 1;
                 let message = format!("bucket {bucket}; allowed: 0 to {last} (workload.{kind}.buckets - 1)");
-                return wrong(".set_props", message);
+                return wrong(&format!(".{}", fault.name()), message);
             }
             Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => {
                 if let Some(cart) = carts.iter().find(|cart| **cart >= keys) {
@@ -152,6 +184,8 @@ impl Scenario {
                     return wrong(&format!(".{}", fault.name()), message);
                 }
             }
+            Fault::After { then, .. } => self.check_aimed_faults(then)?,
+            Fault::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
             Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
             Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,
             Fault::ReadErrors { one_in: 0, .. } | Fault::WriteErrors { one_in: 0, .. } => {

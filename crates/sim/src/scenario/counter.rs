@@ -122,13 +122,27 @@ pub enum Counter {
     MissedVisits,
     /// A process was killed, but its machine kept running.
     Kills,
+    /// The power of all nodes failed.
+    PowerCuts,
+    ClusterRestores,
+    /// An operator copied the disks of stopped nodes.
+    StoppedCopies,
+    /// An operator put such copies back.
+    Rollbacks,
+    DiskStalls,
+    /// A member got another weight or zone.
+    Reshares,
+    /// The event came for which an `after` fault had waited.
+    AimedFaults,
+    /// A store refused an update, because the record would have exceeded a limit.
+    RecordsTooLarge,
 }
 
 impl Counter {
     /// Campaigns use these as the rare events that a run can reach.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
     /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
-    pub const FAULTS: [Self; 38] = [
+    pub const FAULTS: [Self; 45] = [
         Self::Crashes,
         Self::UnsyncedUpdatesLost,
         Self::Partitions,
@@ -167,6 +181,13 @@ impl Counter {
         Self::FullDisks,
         Self::TypesSet,
         Self::Kills,
+        Self::PowerCuts,
+        Self::ClusterRestores,
+        Self::StoppedCopies,
+        Self::Rollbacks,
+        Self::DiskStalls,
+        Self::Reshares,
+        Self::AimedFaults,
     ];
 
     /// Returns the name of the counter in scenario files and reports.

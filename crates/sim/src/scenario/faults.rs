@@ -1,11 +1,11 @@
-//! Defines the faults that a scenario can contain, at fixed or at random times.
+//! Defines the faults that a scenario can contain.
 
 use std::cell::RefCell;
 
 use serde::{Deserialize, Serialize};
 
 use super::count;
-use super::units::{Probability, Span};
+use super::units::{QuorumSpec, Span};
 
 /// A fault at a fixed time. Nodes are numbered from 1, and keys from 0.
 ///
@@ -143,6 +143,115 @@ pub enum Fault {
     /// An operator changes a bucket type, and repeats the request until it succeeds. No key has the type, but all nodes
     /// must learn of it.
     SetType { at: Span, node: u32, name: String, step: TypeStep, node_confirms: Option<u8> },
+    /// The power of all nodes fails at the same moment.
+    PowerCut { at: Span, lasts: Span },
+    /// The power of all nodes fails, and an operator restores each from its backup. The nodes in `empty` have none. If
+    /// `back` is 0, the backups contain everything, and no write is undone.
+    RestoreCluster {
+        at: Span,
+        lasts: Span,
+        #[serde(default)]
+        back: Span,
+        #[serde(default)]
+        empty: Vec<u32>,
+    },
+    /// An operator stops `nodes` cleanly, and copies their disks. An empty list means all nodes.
+    CopyStopped {
+        at: Span,
+        lasts: Span,
+        #[serde(default)]
+        nodes: Vec<u32>,
+    },
+    /// An operator stops `nodes` cleanly, and puts their last copies of `copy_stopped` back. An empty list means all nodes.
+    RollBack {
+        at: Span,
+        lasts: Span,
+        #[serde(default)]
+        nodes: Vec<u32>,
+    },
+    /// Operations of the disk wait until the fault ends, while the process runs.
+    DiskStall {
+        at: Span,
+        lasts: Span,
+        node: u32,
+        #[serde(default)]
+        what: Stall,
+    },
+    /// An operator gives a member another weight and zone. Zones are numbered from 1, and 0 is no particular zone.
+    Reshare {
+        at: Span,
+        node: u32,
+        weight: u16,
+        #[serde(default)]
+        zone: u32,
+    },
+    /// An operator sets the quorums of a bucket, and how its gets treat "not found".
+    SetQuorums {
+        at: Span,
+        node: u32,
+        #[serde(default)]
+        bucket: u32,
+        r: Option<QuorumSpec>,
+        w: Option<QuorumSpec>,
+        pr: Option<QuorumSpec>,
+        pw: Option<QuorumSpec>,
+        dw: Option<QuorumSpec>,
+        notfound_ok: Option<bool>,
+        basic_quorum: Option<bool>,
+    },
+    /// An operator removes all properties of a bucket, so that the defaults apply again.
+    ResetProps {
+        at: Span,
+        node: u32,
+        #[serde(default)]
+        bucket: u32,
+    },
+    /// The faults in `then` wait for the first `event` since `at`: that of `node`, or else of any node. Their own `at`
+    /// is the delay after the event.
+    After { at: Span, event: Trigger, node: Option<u32>, then: Vec<Fault> },
+}
+
+/// Scenario files write this as the `event` of an `after` fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Trigger {
+    /// The node has started.
+    Started,
+    /// The node has told a peer that it durably holds a state.
+    Acknowledged,
+    /// The node has told a client, or the node that forwarded a put, that the put has succeeded.
+    Responded,
+    /// The node has forwarded a put.
+    Forwarded,
+    /// The node has told a peer that it coordinates a forwarded put.
+    Accepted,
+    /// The node has agreed to the reaping of a tombstone.
+    Agreed,
+    /// The node has reaped a tombstone.
+    Reaped,
+    /// The node has begun to use another ring.
+    ChangedRing,
+    /// The node has told a peer that it knows the present step of a ring change.
+    ReportedRing,
+    /// The node has fetched a partition, as a new home or after the loss of its disk.
+    Fetched,
+    /// The node has handed a record over, or has delivered a hint.
+    HandedOver,
+    /// The cluster has made up for all losses of data: all nodes run, and each key has been equal on all its homes.
+    Healed,
+}
+
+/// Scenario files write this as the `what` of a `disk_stall` fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stall {
+    /// Reads, writes and syncs wait.
+    #[default]
+    Everything,
+    /// Writes and syncs wait.
+    Writes,
+    /// Updates take effect, but do not become durable.
+    Syncs,
 }
 
 /// Scenario files write this as the `step` of a `set_type` fault.
@@ -169,6 +278,8 @@ pub enum DiskDamage {
     BootFile,
     /// The node restarts without a saved state of the cluster.
     ClusterFile,
+    /// A page of the journal, as the power cut has left it. No start has repaired the end of the journal before.
+    PageBeforeRecovery,
 }
 
 impl Fault {
@@ -219,6 +330,11 @@ impl Fault {
             | Self::SyncErrors { at, lasts, .. }
             | Self::ReadErrors { at, lasts, .. }
             | Self::WriteErrors { at, lasts, .. }
+            | Self::PowerCut { at, lasts }
+            | Self::RestoreCluster { at, lasts, .. }
+            | Self::CopyStopped { at, lasts, .. }
+            | Self::RollBack { at, lasts, .. }
+            | Self::DiskStall { at, lasts, .. }
             | Self::DiskFull { at, lasts, .. } => (at, Some(lasts)),
             Self::WipeKey { at, .. }
             | Self::CorruptRecord { at, .. }
@@ -229,6 +345,10 @@ impl Fault {
             | Self::Join { at, .. }
             | Self::Leave { at, .. }
             | Self::Replace { at, .. }
+            | Self::Reshare { at, .. }
+            | Self::SetQuorums { at, .. }
+            | Self::ResetProps { at, .. }
+            | Self::After { at, .. }
             | Self::Remove { at, .. } => (at, None),
         }
     }
@@ -243,9 +363,16 @@ impl Fault {
         }
     }
 
-    /// Returns the time span in which the fault keeps its node down or paused.
+    /// Returns the faults that an `after` fault contains, or else the fault itself.
+    pub(crate) fn parts(&self) -> &[Self] {
+        if let Self::After { then, .. } = self { then } else { std::slice::from_ref(self) }
+    }
+
+    /// Returns the time span in which the fault keeps its node down or paused. Faults that stop several nodes at once, or
+    /// wait for an event, have none.
     pub fn downtime(&self) -> Option<(Span, Span)> {
         match self {
+            Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } if nodes.len() != 1 => None,
             Self::Crash { at, lasts, .. }
             | Self::Kill { at, lasts, .. }
             | Self::Restart { at, lasts, .. }
@@ -255,6 +382,8 @@ impl Fault {
             | Self::DamageDisk { at, lasts, .. }
             | Self::Pause { at, lasts, .. }
             | Self::Suspend { at, lasts, .. }
+            | Self::CopyStopped { at, lasts, .. }
+            | Self::RollBack { at, lasts, .. }
             | Self::CrashLoop { at, lasts, .. } => {
                 Some((*at, Span::from_ns(at.ns().saturating_add(lasts.ns()))))
             }
@@ -266,6 +395,10 @@ impl Fault {
 
     /// Replaces the node numbers, or removes them where `rename` returns `None`. It returns whether an effect is left.
     pub fn retain_nodes(&mut self, rename: impl Fn(u32) -> Option<u32>) -> bool {
+        self.rename_nodes(&rename)
+    }
+
+    fn rename_nodes(&mut self, rename: &dyn Fn(u32) -> Option<u32>) -> bool {
         let list = |nodes: &mut Vec<u32>| {
             *nodes = nodes.iter().filter_map(|node| rename(*node)).collect();
             !nodes.is_empty()
@@ -297,7 +430,20 @@ impl Fault {
             | Self::SetType { node, .. }
             | Self::Join { node, .. }
             | Self::Leave { node, .. }
+            | Self::DiskStall { node, .. }
+            | Self::Reshare { node, .. }
+            | Self::SetQuorums { node, .. }
+            | Self::ResetProps { node, .. }
             | Self::Remove { node, .. } => one(node),
+            Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } => nodes.is_empty() || list(nodes),
+            Self::RestoreCluster { empty, .. } => {
+                list(empty);
+                true
+            }
+            Self::After { node, then, .. } => {
+                then.retain_mut(|fault| fault.rename_nodes(rename));
+                node.as_mut().is_none_or(one) && !then.is_empty()
+            }
             Self::Replace { node, with, .. } => one(node) && one(with),
             Self::Partition { side, .. } | Self::Flapping { side, .. } => list(side),
             Self::OneWay { from, to, .. }
@@ -308,11 +454,11 @@ impl Fault {
                 *pairs = pairs.iter().filter_map(renamed).collect();
                 !pairs.is_empty()
             }
-            Self::RollingRestart { .. } => true,
+            Self::RollingRestart { .. } | Self::PowerCut { .. } => true,
         }
     }
 
-    /// Returns the numbers of the named nodes, counted from 1. A number can occur twice. A rolling restart names none.
+    /// Returns the numbers of the named nodes, counted from 1. A number can occur twice. A fault of all nodes names none.
     pub fn nodes(&self) -> Vec<u32> {
         let node_list = RefCell::new(Vec::new());
         self.clone().retain_nodes(|node| {
@@ -320,83 +466,5 @@ impl Fault {
             Some(node)
         });
         node_list.into_inner()
-    }
-}
-
-/// Defines the faults that the nemesis can draw. Each has a kind, and a weight with the name of the fault.
-macro_rules! random_faults {
-    ($($kind:ident $weight:ident,)*) => {
-        /// Faults at random times. They stay within the budget that the cluster must survive with its N, R and W.
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields)]
-        pub struct NemesisSpec {
-            /// The average time between two faults.
-            pub every: Span,
-            /// The average duration of a fault.
-            pub lasts: Span,
-            $(
-                #[doc = concat!("Weight of [`Fault::", stringify!($kind), "`].")]
-                #[serde(default)]
-                pub $weight: u32,
-            )*
-            /// The probability that another fault affects the same node shortly after a fault.
-            #[serde(default)]
-            pub follow_up: Probability,
-        }
-
-        /// The nemesis draws each kind in proportion to its weight (see [`NemesisSpec::weights`]).
-        #[allow(missing_docs, reason = "they are named as the faults are")]
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub enum FaultKind { $($kind,)* }
-    };
-}
-
-// `Replace` removes a node if there is no spare node left. `SetProps` sets `node_confirms` of the first bucket.
-random_faults! {
-    Crash crash, Restart restart, RestoreDisk restore_disk, StartCopy start_copy, CopyBeside copy_beside,
-    Partition partition, OneWay one_way, WipeDisk wipe_disk, WipeKey wipe_key,
-    PartialPartition partial_partition, DropAcks drop_acks, SlowNode slow_node, ClockJump clock_jump,
-    Join join, Leave leave, Replace replace, Pause pause, Suspend suspend, CrashLoop crash_loop,
-    Flapping flapping, RollingRestart rolling_restart, LyingSync lying_sync, LateLink late_link,
-    ReadErrors read_errors, WriteErrors write_errors, DiskFull disk_full, CorruptRecord corrupt_record,
-    DamageDisk damage_disk, SyncErrors sync_errors, SetProps set_props, Kill kill,
-}
-
-impl NemesisSpec {
-    /// Returns all kinds of faults, each with its name in scenario files and its weight.
-    pub fn weights(&self) -> [(FaultKind, &'static str, u32); 31] {
-        [
-            (FaultKind::Crash, "crash", self.crash),
-            (FaultKind::Partition, "partition", self.partition),
-            (FaultKind::OneWay, "one_way", self.one_way),
-            (FaultKind::WipeDisk, "wipe_disk", self.wipe_disk),
-            (FaultKind::WipeKey, "wipe_key", self.wipe_key),
-            (FaultKind::PartialPartition, "partial_partition", self.partial_partition),
-            (FaultKind::DropAcks, "drop_acks", self.drop_acks),
-            (FaultKind::SlowNode, "slow_node", self.slow_node),
-            (FaultKind::ClockJump, "clock_jump", self.clock_jump),
-            (FaultKind::Join, "join", self.join),
-            (FaultKind::Leave, "leave", self.leave),
-            (FaultKind::Replace, "replace", self.replace),
-            (FaultKind::Restart, "restart", self.restart),
-            (FaultKind::RestoreDisk, "restore_disk", self.restore_disk),
-            (FaultKind::Pause, "pause", self.pause),
-            (FaultKind::Suspend, "suspend", self.suspend),
-            (FaultKind::CrashLoop, "crash_loop", self.crash_loop),
-            (FaultKind::Flapping, "flapping", self.flapping),
-            (FaultKind::RollingRestart, "rolling_restart", self.rolling_restart),
-            (FaultKind::LyingSync, "lying_sync", self.lying_sync),
-            (FaultKind::LateLink, "late_link", self.late_link),
-            (FaultKind::ReadErrors, "read_errors", self.read_errors),
-            (FaultKind::WriteErrors, "write_errors", self.write_errors),
-            (FaultKind::DiskFull, "disk_full", self.disk_full),
-            (FaultKind::SetProps, "set_props", self.set_props),
-            (FaultKind::CorruptRecord, "corrupt_record", self.corrupt_record),
-            (FaultKind::StartCopy, "start_copy", self.start_copy),
-            (FaultKind::CopyBeside, "copy_beside", self.copy_beside),
-            (FaultKind::DamageDisk, "damage_disk", self.damage_disk),
-            (FaultKind::SyncErrors, "sync_errors", self.sync_errors),
-            (FaultKind::Kill, "kill", self.kill),
-        ]
     }
 }

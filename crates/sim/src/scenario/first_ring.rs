@@ -1,9 +1,13 @@
 //! Creates the ring of a new simulated cluster.
 //!
 //! Scripted scenarios name nodes and keys, so they need to know the homes of a key. Therefore the founders take turns as
-//! the owners of the partitions, in every release. Changes of the members use the claim of the protocol core.
+//! the owners of the partitions, in every release. Changes of the members use the claim of the protocol core, and so do
+//! founders with zones or weights.
+
+use std::collections::BTreeMap;
 
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{Partition, Ring, RingEpoch, RingError};
 
 use super::ClusterSpec;
@@ -16,10 +20,33 @@ impl ClusterSpec {
         if self.old_ring {
             return Ok(ring);
         }
+        let claimants: Vec<_> =
+            self.founders_shares().iter().map(|(node, share)| share.claimant(*node)).collect();
+        if !claimants.is_empty() {
+            return Ok(Ring::founded(&claimants, partitions, n));
+        }
         let lists = (0..partitions).map(|partition| ring.partition_preference_list(Partition(partition), n));
         let homes = lists.flat_map(|list| list.homes().to_vec()).collect();
         Ring::from_homes(RingEpoch::FIRST, partitions, homes, None)
     }
+
+    /// The result is empty in a cluster without zones and weights.
+    pub(crate) fn founders_shares(&self) -> BTreeMap<NodeId, Share> {
+        let founders = (1..=self.nodes).filter(|_| self.zones > 0 || !self.weights.is_empty());
+        founders.map(|node| (NodeId(node.into()), self.share_of(node))).collect()
+    }
+
+    /// Returns the share with which a founder or a spare node becomes a member. `node` is counted from 1.
+    pub(crate) fn share_of(&self, node: u32) -> Share {
+        let weight = self.weights.iter().cycle().nth(node as usize - 1).copied();
+        let zone = (node - 1).checked_rem(self.zones).map_or(0, |zone| zone + 1);
+        share(weight.unwrap_or(Share::default().weight), zone)
+    }
+}
+
+/// The zone 0 is no particular zone.
+pub(crate) fn share(weight: u16, zone: u32) -> Share {
+    Share { weight, zone: if zone == 0 { String::new() } else { format!("z{zone}") } }
 }
 
 /// Returns the owner of each partition. Each round names every node once, in the same order. If the partitions do not

@@ -14,6 +14,7 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::time::Instant;
 use cartwheel_core::{Input, Node, Outbox, Output};
 
+use super::fault_log::Strike;
 use super::{Event, Simulator};
 use crate::scenario::{Counter, Span};
 use crate::simulator::disk::Disk;
@@ -31,6 +32,12 @@ pub(super) struct CopyProcesses {
     /// The processes from which each peer accepts connections. They are tracked only while a copy process runs.
     callers: BTreeMap<u32, PeerAdmission>,
     started: u32,
+}
+
+impl CopyProcesses {
+    pub fn is_empty(&self) -> bool {
+        self.by_node.is_empty()
+    }
 }
 
 #[derive(Debug)]
@@ -54,11 +61,13 @@ pub(crate) enum CopyEvent {
 
 impl Simulator<'_> {
     /// Starts a copy process for `node` on a copy of its disk that was made `back` ago or earlier, if there is one.
-    pub(super) fn start_copy_process(&mut self, node: u32, lasts: Span, back: Span) {
+    pub(super) fn start_copy_process(&mut self, node: u32, lasts: Span, back: Span) -> Strike {
         let process = &self.processes[node as usize];
-        let Some(mut disk) = process.copy_of(self.now.saturating_sub(back.ns())) else { return };
+        let Some(mut disk) = process.copy_of(self.now.saturating_sub(back.ns())) else {
+            return Err("the disk had not been copied yet");
+        };
         if process.node.is_none() || self.copy_processes.by_node.contains_key(&node) {
-            return;
+            return Err("the node was down, or a copy of it ran already");
         }
         let seed = self.streams.seed(Component::Boot { node: u32::MAX - node, at_ns: self.now });
         let (config, boot) = (process.config.clone(), disk.next_boot(seed));
@@ -72,6 +81,7 @@ impl Simulator<'_> {
         self.execute_copy_outputs(node, outbox);
         self.handle_in_copy(node, Input::Storage(StorageCompletion::Holds { commits }));
         self.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
+        Ok(())
     }
 
     pub(super) fn on_copy(&mut self, of: u32, start: u32, event: &CopyEvent) {
@@ -110,6 +120,7 @@ impl Simulator<'_> {
         self.stop_copy_process(of);
         if self.processes[of as usize].exists {
             self.lose_power(of);
+            self.note_loss(0);
             self.replace_disk(of, copy.disk);
             self.start(of);
         }

@@ -1,29 +1,30 @@
 //! Simulates a disk, without any timing. A crash loses unsynced updates, and faults can wipe or damage the disk.
 //!
-//! Updates take effect in the order of their tickets, through the core's own [`Update::apply`]. A sync makes everything
+//! Updates take effect in the order of their tickets, through the core's own `Update::apply`. A sync makes everything
 //! durable that had taken effect when it began. Later updates wait for the next sync, as in the committer of a real
 //! node. After a crash, the disk contains what the production journal finds in its [`Log`].
 
 mod log;
+mod requests;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::sync::{Arc, LazyLock};
 
-use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::coverage::{EntryPage, Indexer, Scan};
+use cartwheel_core::anti_entropy::MerkleTree;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::Cluster;
-use cartwheel_core::replica::{Change, HintTotal, Record, Update, UpdateError};
-use cartwheel_core::ring::{Partition, Token};
-use cartwheel_core::storage::{Page, RecordSummary, StorageError, Ticket};
-use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::replica::{HintTotal, Record};
+use cartwheel_core::ring::Partition;
+use cartwheel_core::storage::{StorageError, Ticket};
+use cartwheel_core::version::Siblings;
 use cartwheel_core::{Boot, Key};
+use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::log::{Log, LoggedUpdate};
-use crate::scenario::DiskDamage;
+use self::log::{Log, LoggedUpdate, damage_page};
+pub use self::requests::Limits;
+use crate::scenario::{DiskDamage, DiskSpec};
 use crate::simulator::streams::Draws;
 
 /// The record of a key that a disk does not hold.
@@ -56,6 +57,9 @@ pub struct Disk {
     pub has_lost_data: bool,
     /// No fault has ever been able to make the disk lose synced data.
     pub is_sound: bool,
+    /// The disk has confirmed a sync that it did not carry out, or may do so.
+    pub has_lied: bool,
+    pub limits: Limits,
     /// The last saved state of the cluster. It is a small file of its own, which is written and synced in one step.
     pub cluster: Option<Arc<Cluster>>,
 }
@@ -77,13 +81,6 @@ pub struct Loss {
     pub is_torn: bool,
 }
 
-fn page<'a>(records: impl Iterator<Item = (&'a Key, &'a Record)>, limit: u32) -> Page {
-    let mut records = records.map(|(key, record)| (key.clone(), record.siblings.clone()));
-    let page: Vec<(Key, Siblings)> = records.by_ref().take(limit as usize).collect();
-    let next = records.next().and_then(|_| page.last().map(|(key, _)| key.clone()));
-    Page { records: page, next }
-}
-
 impl Disk {
     pub fn new(store: StoreId, partitions: u32) -> Self {
         Self {
@@ -102,8 +99,14 @@ impl Disk {
             is_in_page_cache: false,
             has_lost_data: false,
             is_sound: true,
+            has_lied: false,
+            limits: Limits::of(&DiskSpec::default()),
             cluster: None,
         }
+    }
+
+    pub fn with_limits(self, limits: Limits) -> Self {
+        Self { limits, ..self }
     }
 
     /// Gives the store a new id after a loss of data. The node then fetches what it lacks, even the cluster's state.
@@ -216,85 +219,32 @@ impl Disk {
         hinted.map(|(home, keys)| (*home, total(keys))).collect()
     }
 
-    pub fn scan_hints(&self, home: NodeId, after: Option<&Key>, limit: u32) -> Vec<(Key, Siblings)> {
-        let Some(keys) = self.hint_index.get(&home) else { return Vec::new() };
-        let lower = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let later = keys.range((lower, Bound::Unbounded)).take(limit as usize);
-        later.map(|key| (key.clone(), self.read(key).clone())).collect()
-    }
-
-    pub fn tree_hashes(&self, partition: Partition, nodes: &[TreeNode]) -> Vec<TreeHash> {
-        let empty = MerkleTree::default();
-        let tree = self.trees.get(&partition).map_or(&empty, |tree| &tree.hashes);
-        nodes.iter().map(|node| tree.hash(*node)).collect()
-    }
-
-    pub fn leaf_keys(&self, partition: Partition, leaves: &[Leaf]) -> Vec<(Key, Digest)> {
-        let of_leaf = |leaf: &Leaf| {
-            let (first, last) = leaf.tokens(partition, self.partitions);
-            let from = self.records.range(Key::before(first)..);
-            // The hash trees ignore keys without versions, so this does too.
-            from.take_while(move |(key, _)| key.token() <= last)
-                .filter(|(_, record)| !record.siblings.is_empty())
-                .map(|(key, record)| (key.clone(), record.siblings.digest()))
-        };
-        leaves.iter().flat_map(of_leaf).collect()
-    }
-
-    /// Skips records with hints.
-    pub fn scan_partition(&self, partition: Partition, after: Option<&Key>, limit: u32) -> Page {
-        let bits = self.partitions.trailing_zeros();
-        let first = if bits == 0 { 0 } else { u64::from(partition.0) << (64 - bits) };
-        let start =
-            after.map_or(Bound::Included(Key::before(Token(first))), |key| Bound::Excluded(key.clone()));
-        let within = self.records.range((start, Bound::Unbounded));
-        let within = within.take_while(|(key, _)| key.token().partition(self.partitions) == partition);
-        page(within.filter(|(_, record)| record.hints.is_empty()), limit)
-    }
-
-    /// Returns the partitions that have, or had, records, in order.
-    pub fn occupied(&self) -> Vec<Partition> {
-        self.trees.keys().copied().collect()
-    }
-
-    pub fn scan(&self, scan: &Scan, indexer: Indexer) -> EntryPage {
-        let records = self.records.iter().map(|(key, record)| (key, &record.siblings));
-        scan.of(records, self.partitions, indexer)
-    }
-
-    /// Skips keys that also have a value or a hint.
-    pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Page {
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let keys = self.tombstones.range((start, Bound::Unbounded));
-        page(keys.filter_map(|key| Some((key, self.records.get(key)?))), limit)
-    }
-
-    pub fn name(&self, key: &Key) -> RecordSummary {
-        let record = self.records.get(key);
-        RecordSummary {
-            digest: record.map(|record| record.siblings.digest()),
-            is_owed: record.is_some_and(|record| !record.hints.is_empty()),
-        }
-    }
-
-    /// The result is visible at once, and durable after the next sync.
-    pub fn apply(&mut self, ticket: Ticket, key: &Key, update: &Update) -> Result<Change, UpdateError> {
-        let (after, change) = update.apply(self.records.get(key))?;
+    fn store(&mut self, ticket: Ticket, key: &Key, after: Option<Record>) {
         let before = self.replace_record(key, after.as_ref());
         let was_damaged = self.damaged.remove(key);
         self.log.add(LoggedUpdate { number: 0, ticket, key: key.clone(), before, after, was_damaged });
-        Ok(change)
+    }
+
+    /// Writes the new updates to the journal, and returns whether they need a sync.
+    pub fn write_batch(&mut self) -> Result<bool, FileError> {
+        self.log.write(self.limits.update_bytes)
     }
 
     pub fn set_lying(&mut self, is_lying: bool) {
         self.is_sound &= !is_lying;
+        self.has_lied |= is_lying;
         self.log.set_lying(is_lying);
     }
 
     /// Cuts the power: only some of the unsynced data survives.
     pub fn crash(&mut self, draws: &mut Draws) -> Loss {
+        self.recover(self.log.after_power_cut(draws))
+    }
+
+    /// `directory` is what a power cut has left.
+    fn recover(&mut self, directory: Directory) -> Loss {
         self.is_in_page_cache = false;
-        let loss = self.reopen(self.log.after_power_cut(draws), u64::MAX);
+        let loss = self.reopen(directory, u64::MAX);
         drop(self.log.begin());
         loss
     }
@@ -309,7 +259,7 @@ impl Disk {
     pub fn stop(&mut self) -> Loss {
         let sync = |log: &mut Log| {
             log.sync(false)?;
-            log.write()?;
+            log.write(self.limits.update_bytes)?;
             log.sync(false)
         };
         let is_synced = sync(&mut self.log).is_ok() && self.log.written() == self.log.known_synced();
@@ -321,7 +271,12 @@ impl Disk {
     pub fn damage(&mut self, damage: DiskDamage, draws: &mut Draws) -> Loss {
         self.is_sound = false;
         match damage {
-            DiskDamage::Page => self.log.damage_page(draws),
+            DiskDamage::Page => damage_page(self.log.files_mut(), draws),
+            DiskDamage::PageBeforeRecovery => {
+                let mut directory = self.log.after_power_cut(draws);
+                damage_page(&mut directory, draws);
+                return self.recover(directory);
+            }
             DiskDamage::Segment => self.log.lose_segment(draws),
             DiskDamage::BootFile => (self.boots, self.has_lost_data) = (0, true),
             DiskDamage::ClusterFile => self.cluster = None,
@@ -407,6 +362,10 @@ impl Disk {
     /// Reads the siblings of `key` for the node. It fails if the record is damaged.
     pub fn load(&self, key: &Key) -> Result<Siblings, StorageError> {
         if self.is_damaged(key) { Err(StorageError::Corrupt) } else { Ok(self.read(key).clone()) }
+    }
+
+    pub fn has_damaged_records(&self) -> bool {
+        !self.damaged.is_empty()
     }
 
     pub fn is_damaged(&self, key: &Key) -> bool {

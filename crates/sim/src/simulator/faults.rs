@@ -1,14 +1,18 @@
 //! Injects faults, and ends them.
 
-use cartwheel_core::Key;
+mod disks;
+mod stops;
 
+use super::fault_log::{Origin, Strike};
 use super::{Event, Process, Simulator};
-use crate::scenario::{Counter, DiskDamage, Fault, Span};
-use crate::simulator::disk::{Disk, Loss};
-use crate::simulator::event_seeds::{DiskWork, Subject};
+use crate::scenario::{Counter, Fault, Span};
+use crate::simulator::disk::Disk;
 use crate::simulator::network::LinkFault;
 
-const COPY_INTERVAL_NS: u64 = 1_000_000_000;
+pub(crate) use self::stops::Rollback;
+
+const NO_SUCH_NODE: Strike = Err("the node had not been started yet, or was destroyed");
+const NODE_IS_DOWN: Strike = Err("the node was down");
 
 #[derive(Debug)]
 pub(crate) enum FaultEnd {
@@ -35,133 +39,132 @@ impl Simulator<'_> {
         let restarting = usize::from(self.rolling_restart_until > now);
         let down = self.processes.iter().filter(|process| process.exists).count() - up.len() + restarting;
         let Some(nemesis) = &mut self.nemesis else { return };
-        let fault = nemesis.strike(&up, down);
+        let (kind, fault) = nemesis.draw(&up, down);
         let pause = nemesis.pause();
         self.schedule(pause, Event::NemesisFault);
-        if let Some(fault) = fault {
-            self.inject(&fault);
-            self.nemesis_faults.push(fault.struck_at(Span::from_ns(self.now)));
+        let origin = self.fault_log.drawn(kind);
+        match fault {
+            Ok(fault) => {
+                self.inject(origin, &fault);
+                self.nemesis_faults.push(fault.struck_at(Span::from_ns(self.now)));
+            }
+            Err(reason) => self.fault_log.note(origin, Err(reason)),
         }
     }
 
-    pub(super) fn inject(&mut self, fault: &Fault) {
-        self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
-        match fault {
-            Fault::Crash { lasts, node, .. } => self.crash(node - 1, *lasts),
-            Fault::Kill { lasts, node, .. } => self.kill(node - 1, *lasts),
-            Fault::Restart { lasts, node, .. } => self.restart(node - 1, *lasts),
-            Fault::RestoreDisk { lasts, node, back, .. } => self.restore_disk(node - 1, *lasts, *back, 0),
-            Fault::StartCopy { lasts, node, back, starts, .. } => {
-                self.restore_disk(node - 1, *lasts, *back, *starts);
-            }
-            Fault::CopyBeside { lasts, node, back, .. } => self.start_copy_process(node - 1, *lasts, *back),
-            Fault::WipeDisk { lasts, node, .. } => self.wipe_disk(node - 1, *lasts),
-            Fault::WipeKey { node, carts, .. } => {
-                self.lose_records(node - 1, carts, Disk::wipe_key, Counter::KeyWipes);
-            }
-            Fault::CorruptRecord { node, carts, .. } => {
-                self.lose_records(node - 1, carts, Disk::damage_key, Counter::CorruptRecords);
-            }
+    pub(super) fn inject(&mut self, origin: Origin, fault: &Fault) {
+        if !matches!(fault, Fault::After { .. }) {
+            self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
+            self.note_possible_loss(fault, 0);
+        }
+        let strike = match fault {
+            Fault::Join { .. }
+            | Fault::Leave { .. }
+            | Fault::Replace { .. }
+            | Fault::Remove { .. }
+            | Fault::Reshare { .. } => self.request_membership_change(origin, fault),
+            Fault::SetBucketProps { .. }
+            | Fault::SetProps { .. }
+            | Fault::SetQuorums { .. }
+            | Fault::ResetProps { .. }
+            | Fault::SetType { .. } => return self.request_setting(origin, fault),
+            Fault::After { event, node, then, .. } => return self.aim(origin, *event, *node, then),
             Fault::Partition { .. }
             | Fault::PartialPartition { .. }
             | Fault::DropAcks { .. }
             | Fault::LateLink { .. }
             | Fault::SlowNode { .. }
             | Fault::OneWay { .. } => self.inject_link_fault(fault),
-            Fault::Pause { lasts, node, .. } => {
-                self.pause(node - 1, *lasts);
-                self.count(Counter::Pauses);
-            }
-            Fault::Suspend { lasts, node, .. } => {
-                let paused_ns = self.pause(node - 1, *lasts);
-                self.processes[*node as usize - 1].clock.suspended_ns += paused_ns;
-                self.count(Counter::Suspends);
-            }
             Fault::CrashLoop { .. } | Fault::Flapping { .. } | Fault::RollingRestart { .. } => {
-                self.inject_repeatedly(fault);
+                return self.inject_repeatedly(origin, fault);
             }
-            Fault::LyingSync { lasts, node, .. } => {
-                self.count(Counter::LyingSyncs);
-                self.processes[*node as usize - 1].disk.set_lying(true);
-                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node: node - 1 }));
-            }
-            Fault::DamageDisk { lasts, node, what, .. } => self.damage_disk(node - 1, *lasts, *what),
-            Fault::ReadErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.reads = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::WriteErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.writes = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::SyncErrors { lasts, node, one_in, .. } => {
-                self.processes[*node as usize - 1].disk_errors.syncs = (self.now + lasts.ns(), *one_in);
-            }
-            Fault::DiskFull { lasts, node, .. } => self.fill_disk(node - 1, *lasts),
-            Fault::Join { .. } | Fault::Leave { .. } | Fault::Replace { .. } | Fault::Remove { .. } => {
-                self.request_membership_change(fault);
-            }
-            Fault::SetBucketProps { .. } | Fault::SetProps { .. } | Fault::SetType { .. } => {
-                self.request_setting(fault);
-            }
-            Fault::ClockJump { node, by_ms, .. } => {
-                self.processes[*node as usize - 1].clock.offset_us += by_ms * 1_000;
+            Fault::PowerCut { lasts, .. } => self.cut_power(*lasts),
+            Fault::RestoreCluster { lasts, back, empty, .. } => self.restore_cluster(*lasts, *back, empty),
+            Fault::CopyStopped { lasts, nodes, .. } => self.copy_stopped(*lasts, nodes),
+            Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
+            _ => self.inject_node_fault(origin, fault),
+        };
+        self.fault_log.note(origin, strike);
+    }
+
+    /// Injects a fault of one node's process, clock or disk.
+    fn inject_node_fault(&mut self, origin: Origin, fault: &Fault) -> Strike {
+        let node = fault.nodes()[0] - 1;
+        if !self.processes[node as usize].exists {
+            return NO_SUCH_NODE;
+        }
+        match *fault {
+            Fault::Crash { lasts, .. } => self.crash(node, lasts),
+            Fault::Kill { lasts, .. } => self.kill(node, lasts),
+            Fault::Restart { lasts, .. } => self.restart(node, lasts),
+            Fault::Pause { lasts, .. } => self.pause(node, lasts).map(|_| self.count(Counter::Pauses)),
+            Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
+                self.processes[node as usize].clock.suspended_ns += paused_ns;
+                self.count(Counter::Suspends);
+            }),
+            Fault::ClockJump { by_ms, .. } => {
+                self.processes[node as usize].clock.offset_us += by_ms * 1_000;
                 self.count(Counter::ClockJumps);
+                Ok(())
             }
+            Fault::CopyBeside { lasts, back, .. } => self.start_copy_process(node, lasts, back),
+            Fault::WipeKey { ref carts, .. } => {
+                self.lose_records(node, carts, Disk::wipe_key, Counter::KeyWipes)
+            }
+            Fault::CorruptRecord { ref carts, .. } => {
+                self.lose_records(node, carts, Disk::damage_key, Counter::CorruptRecords)
+            }
+            _ => self.inject_disk_fault(origin, node, fault),
         }
     }
 
-    /// Injects a fault that consists of several shorter faults.
-    fn inject_repeatedly(&mut self, fault: &Fault) {
+    /// Injects a fault that consists of several shorter faults. It strikes if one of them does.
+    fn inject_repeatedly(&mut self, origin: Origin, fault: &Fault) {
         match fault {
+            Fault::CrashLoop { node, .. } if !self.processes[*node as usize - 1].exists => {
+                self.fault_log.note(origin, NO_SUCH_NODE);
+            }
             Fault::CrashLoop { lasts, node, every, .. } => {
                 self.count(Counter::CrashLoops);
                 self.processes[*node as usize - 1].crash_loop_until_ns = self.now + lasts.ns();
                 let crash = |lasts| Fault::Crash { at: Span::default(), lasts, node: *node };
-                self.schedule_repetitions(*lasts, *every, crash);
+                self.schedule_repetitions(origin, *lasts, *every, crash);
             }
             Fault::Flapping { lasts, side, every, .. } => {
                 self.count(Counter::Flappings);
                 let cut = |lasts| Fault::Partition { at: Span::default(), lasts, side: side.clone() };
-                self.schedule_repetitions(*lasts, *every, cut);
+                self.schedule_repetitions(origin, *lasts, *every, cut);
             }
             Fault::RollingRestart { lasts, every, .. } => {
                 self.count(Counter::RollingRestarts);
-                let numbered = self.processes.iter().zip(1..);
-                let nodes: Vec<u32> =
-                    numbered.filter(|(process, _)| process.exists).map(|(_, number)| number).collect();
+                let nodes = self.existing_nodes();
                 self.rolling_restart_until = self.now + nodes.len() as u64 * every.ns() + lasts.ns();
-                for (turn, node) in nodes.into_iter().enumerate() {
-                    let restart = Fault::Restart { at: Span::default(), lasts: *lasts, node };
-                    self.schedule(turn as u64 * every.ns(), Event::RepeatedFault(Box::new(restart)));
+                for (turn, node) in (0..).zip(nodes) {
+                    let restart = Fault::Restart { at: Span::default(), lasts: *lasts, node: node + 1 };
+                    self.schedule(turn * every.ns(), Event::PartOfFault(origin, Box::new(restart)));
                 }
             }
             _ => {}
         }
     }
 
-    /// `lose` loses one record, and returns whether it existed.
-    fn lose_records(&mut self, node: u32, keys: &[u32], lose: fn(&mut Disk, &Key) -> bool, counter: Counter) {
-        for key in keys {
-            let key = self.clients.keys()[*key as usize].clone();
-            if lose(&mut self.processes[node as usize].disk, &key) {
-                self.count(counter);
-            }
-            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, &key));
-        }
+    pub(super) fn existing_nodes(&self) -> Vec<u32> {
+        (0..).zip(&self.processes).filter(|(_, process)| process.exists).map(|(node, _)| node).collect()
     }
 
-    fn inject_link_fault(&mut self, fault: &Fault) {
+    fn inject_link_fault(&mut self, fault: &Fault) -> Strike {
         match fault {
             Fault::Partition { lasts, side, .. } => {
                 let is_cut = |from, to| side.contains(&from) != side.contains(&to);
-                self.fail_links(Counter::Partitions, LinkFault::Cut, *lasts, is_cut);
+                self.fail_links(Counter::Partitions, LinkFault::Cut, *lasts, is_cut)
             }
             Fault::PartialPartition { lasts, pairs, .. } => {
                 let is_cut = |a, b| pairs.contains(&[a, b]) || pairs.contains(&[b, a]);
-                self.fail_links(Counter::PartialPartitions, LinkFault::Cut, *lasts, is_cut);
+                self.fail_links(Counter::PartialPartitions, LinkFault::Cut, *lasts, is_cut)
             }
             Fault::SlowNode { lasts, node, factor, .. } => {
                 let is_slow = |from, to| from == *node || to == *node;
-                self.fail_links(Counter::SlowNodes, LinkFault::Slow(*factor), *lasts, is_slow);
+                self.fail_links(Counter::SlowNodes, LinkFault::Slow(*factor), *lasts, is_slow)
             }
             Fault::OneWay { lasts, from, to, .. }
             | Fault::DropAcks { lasts, from, to, .. }
@@ -173,18 +176,10 @@ impl Simulator<'_> {
                     }
                     _ => (Counter::OneWayCuts, LinkFault::Cut),
                 };
-                self.fail_links(counter, effect, *lasts, |a, b| from.contains(&a) && to.contains(&b));
+                self.fail_links(counter, effect, *lasts, |a, b| from.contains(&a) && to.contains(&b))
             }
-            _ => {}
+            _ => Ok(()),
         }
-    }
-
-    fn fill_disk(&mut self, node: u32, lasts: Span) {
-        let process = &mut self.processes[node as usize];
-        process.disk_errors.writes = (self.now + lasts.ns(), 1);
-        process.disk.log.set_full(true);
-        self.count(Counter::FullDisks);
-        self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
     }
 
     /// Adds `fault` to each link between different nodes for which `is_selected` returns true. `is_selected` gets node
@@ -195,8 +190,7 @@ impl Simulator<'_> {
         fault: LinkFault,
         lasts: Span,
         is_selected: impl Fn(u32, u32) -> bool,
-    ) {
-        self.count(counter);
+    ) -> Strike {
         let nodes = self.processes.len() as u32;
         let links: Vec<(u32, u32)> = (0..nodes)
             .flat_map(|from| (0..nodes).map(move |to| (from, to)))
@@ -205,184 +199,39 @@ impl Simulator<'_> {
         for (from, to) in &links {
             self.network.add_fault(self.now, *from, *to, fault);
         }
+        let exists = |node: &u32| self.processes[*node as usize].exists;
+        let has_effect = links.iter().any(|(from, to)| exists(from) && exists(to));
         self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::Links { links, fault }));
+        has_effect.then(|| self.count(counter)).ok_or("it names no link between two nodes of the cluster")
     }
 
     /// Pauses a node, but not longer than until all faults end. All events for the node wait until the end of the pause.
     /// The function returns the added time.
-    fn pause(&mut self, node: u32, lasts: Span) -> u64 {
+    fn pause(&mut self, node: u32, lasts: Span) -> Result<u64, &'static str> {
         let process = &mut self.processes[node as usize];
+        if process.node.is_none() {
+            NODE_IS_DOWN?;
+        }
         let begin = process.paused_until_ns.max(self.now);
         process.paused_until_ns =
             begin.saturating_add(lasts.ns()).min(self.scenario.duration.ns()).max(begin);
         let added_ns = process.paused_until_ns - begin;
         self.limit_calls_to(node);
-        added_ns
+        Ok(added_ns)
     }
 
     /// Schedules a fault once per `every` until `lasts` is over. Each fault lasts for half of `every`.
-    fn schedule_repetitions(&mut self, lasts: Span, every: Span, fault: impl Fn(Span) -> Fault) {
+    fn schedule_repetitions(
+        &mut self,
+        origin: Origin,
+        lasts: Span,
+        every: Span,
+        fault: impl Fn(Span) -> Fault,
+    ) {
         let times = lasts.ns().div_ceil(every.ns().max(1));
         for time in 0..times {
             let fault = fault(Span::from_ns(every.ns() / 2));
-            self.schedule(time * every.ns(), Event::RepeatedFault(Box::new(fault)));
-        }
-    }
-
-    pub(super) fn destroy(&mut self, node: u32) {
-        self.processes[node as usize].exists = false;
-        self.lose_power(node);
-        self.oracle.on_node_destroyed();
-    }
-
-    pub(super) fn crash(&mut self, node: u32, lasts: Span) {
-        let has_stopped = self.lose_power(node);
-        self.keep_down(node, has_stopped, lasts);
-    }
-
-    /// The process has no time to sync its updates.
-    fn kill(&mut self, node: u32, lasts: Span) {
-        let was_running = self.processes[node as usize].node.take().is_some();
-        if was_running {
-            let loss = self.processes[node as usize].disk.kill();
-            self.count_loss(node, &loss, Counter::Kills);
-            self.finish_stop(node);
-        }
-        self.keep_down(node, was_running, lasts);
-    }
-
-    /// The stop is clean, unlike a kill or a power cut.
-    fn restart(&mut self, node: u32, lasts: Span) {
-        let was_running = self.processes[node as usize].node.take().is_some();
-        if was_running {
-            let loss = self.processes[node as usize].disk.stop();
-            self.report_loss(node, &loss);
-            self.count(Counter::Restarts);
-            self.finish_stop(node);
-        }
-        self.keep_down(node, was_running, lasts);
-    }
-
-    /// Schedules the start of a node that a fault has just stopped, or had stopped before. In the second case, the node
-    /// starts at the later of the two ends.
-    fn keep_down(&mut self, node: u32, has_stopped: bool, lasts: Span) {
-        let process = &mut self.processes[node as usize];
-        if has_stopped || process.down_until_ns >= self.now {
-            process.down_until_ns = process.down_until_ns.max(self.now.saturating_add(lasts.ns()));
-            let end = FaultEnd::Restart { node, start: process.starts };
-            self.schedule(lasts.ns(), Event::FaultEnd(end));
-        }
-    }
-
-    fn wipe_disk(&mut self, node: u32, lasts: Span) {
-        self.crash(node, lasts);
-        self.processes[node as usize].wipe_disk();
-        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
-        self.count(Counter::DiskWipes);
-    }
-
-    fn restore_disk(&mut self, node: u32, lasts: Span, back: Span, starts: u32) {
-        self.crash(node, lasts);
-        let process = &mut self.processes[node as usize];
-        let disk = process.copy_of(self.now.saturating_sub(back.ns())).map(|mut copy| {
-            copy.boots += u64::from(starts);
-            copy
-        });
-        let disk = disk.unwrap_or_else(|| process.new_disk());
-        self.replace_disk(node, disk);
-    }
-
-    /// `disk` is an old copy.
-    pub(super) fn replace_disk(&mut self, node: u32, disk: Disk) {
-        self.processes[node as usize].disk = disk;
-        self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
-        self.count(Counter::DiskRestores);
-    }
-
-    /// Restarts a node on an empty disk, because the node has found its disk to be an old copy.
-    pub(super) fn start_over(&mut self, node: u32, start: u32) {
-        let process = &mut self.processes[node as usize];
-        if process.starts != start || process.node.take().is_none() {
-            return;
-        }
-        process.wipe_disk();
-        self.finish_stop(node);
-        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
-        self.count(Counter::Amnesias);
-        self.start(node);
-    }
-
-    /// Copies the disks of all running nodes, for faults that restore an old disk, and schedules the next copies.
-    pub(super) fn copy_disks(&mut self) {
-        let now = self.now;
-        for process in self.processes.iter_mut().filter(|process| process.node.is_some()) {
-            process.copies.push((now, process.disk.snapshot()));
-        }
-        if self.is_fault_phase() {
-            self.queue.push(now + COPY_INTERVAL_NS, Event::CopyDisks);
-        }
-    }
-
-    fn free_disk_space(&mut self, node: u32) {
-        let process = &mut self.processes[node as usize];
-        process.disk.log.set_full(false);
-        if process.node.is_some() {
-            self.begin_sync(node);
-        }
-    }
-
-    fn damage_disk(&mut self, node: u32, lasts: Span, what: DiskDamage) {
-        self.crash(node, lasts);
-        let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
-        let loss = self.processes[node as usize].disk.damage(what, &mut draws);
-        self.count(Counter::DamagedDisks);
-        self.report_loss(node, &loss);
-    }
-
-    fn report_loss(&mut self, node: u32, loss: &Loss) {
-        let disk = &self.processes[node as usize].disk;
-        if disk.is_sound && (disk.has_lost_data || !loss.synced.is_empty()) {
-            self.inform(|oracle, snapshot| oracle.on_unexplained_loss(snapshot, node, loss));
-        }
-        for key in &loss.synced {
-            self.count(Counter::SyncedUpdatesLost);
-            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
-        }
-        if loss.is_torn {
-            self.count(Counter::TornBatches);
-        }
-    }
-
-    /// Returns whether the node was running.
-    pub(super) fn lose_power(&mut self, node: u32) -> bool {
-        let process = &mut self.processes[node as usize];
-        let was_running = process.node.take().is_some();
-        if was_running || process.disk.is_in_page_cache {
-            let mut draws = self.disk_draws(node, DiskWork::Crash, Subject::NONE);
-            let loss = self.processes[node as usize].disk.crash(&mut draws);
-            self.count_loss(node, &loss, Counter::Crashes);
-        }
-        if was_running {
-            self.finish_stop(node);
-        }
-        was_running
-    }
-
-    fn count_loss(&mut self, node: u32, loss: &Loss, stops: Counter) {
-        if loss.updates > 0 {
-            self.count(Counter::UnsyncedUpdatesLost);
-        }
-        self.report_loss(node, loss);
-        self.count(stops);
-    }
-
-    /// Reports that `node` has stopped, and breaks its connections.
-    fn finish_stop(&mut self, node: u32) {
-        self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
-        self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
-        let broken = self.calls.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
-        for call in broken.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.break_connection(call);
+            self.schedule(time * every.ns(), Event::PartOfFault(origin, Box::new(fault)));
         }
     }
 
@@ -411,6 +260,7 @@ impl Simulator<'_> {
         self.record(|recorder, snapshot| recorder.record_end_of_faults(snapshot));
         self.network.heal(self.now);
         self.stop_copy_processes();
+        self.aimed_faults.clear();
         for process in &mut self.processes {
             process.disk.set_lying(false);
             process.disk_errors.end(self.now);

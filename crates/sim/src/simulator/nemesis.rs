@@ -1,121 +1,34 @@
 //! Chooses random faults that the cluster must survive.
 
+mod aimed;
+mod budget;
 mod follow_up;
 
 use std::ops::RangeInclusive;
 
-use cartwheel_core::Quorum;
-
+pub use self::budget::Budget;
+pub(super) use self::budget::lossy_nodes;
+use self::budget::{NO_LOSS_LEFT, fewest_homes};
 use self::follow_up::FollowUp;
-use crate::scenario::{ClusterSpec, DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Span};
+use crate::scenario::{
+    ClusterSpec, DiskDamage, Fault, FaultKind, NemesisSpec, Scenario, Span, Stall, Trigger,
+};
 use crate::simulator::streams::{Component, Stream, Streams};
 
-/// The faults that a cluster must survive with its N, R and W. Within this budget, every red verdict is a bug.
-///
-/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data in one run. W is
-///   the lowest value of all buckets: if some keys have only one home, no node may lose data. Without anti-entropy,
-///   nodes do not find out what a disk has lost, so no node may lose data then either.
-/// - Crashes without a loss of the disk lose no data. But W nodes must be up for writes to succeed. At most `nodes - W`
-///   nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
-/// - A paused node counts as down for as long as the pause lasts, and a node in a crash loop for as long as the loop
-///   lasts. A rolling restart counts as one node that is down.
-/// - Full and failing disks are unlimited. They lose no data: the node reports the error, and acknowledges nothing.
-/// - All network faults and wrong clocks are unlimited.
-#[derive(Clone, Debug)]
-pub struct Budget {
-    lossy_nodes_max: usize,
-    down_max: usize,
-    lossy_nodes: Vec<u32>,
-}
+/// The fault that was drawn, or the reason why there is none.
+type Draw = Result<Fault, &'static str>;
 
-impl Budget {
-    /// Returns the budget of a cluster in which all buckets have N homes.
-    pub fn new(cluster: &ClusterSpec) -> Self {
-        let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).unwrap_or(1);
-        Self {
-            lossy_nodes_max: if cluster.anti_entropy { usize::from(w) - 1 } else { 0 },
-            down_max: (cluster.nodes as usize).saturating_sub(usize::from(w)),
-            lossy_nodes: Vec::new(),
-        }
-    }
+const DAMAGES: [DiskDamage; 5] = [
+    DiskDamage::Page,
+    DiskDamage::Segment,
+    DiskDamage::BootFile,
+    DiskDamage::ClusterFile,
+    DiskDamage::PageBeforeRecovery,
+];
 
-    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N.
-    pub fn of(scenario: &Scenario) -> Self {
-        let cluster = &scenario.cluster;
-        let homes_min = fewest_homes(scenario);
-        let w = match cluster.w.0 {
-            Quorum::Count(count) => Quorum::Count(count.min(homes_min)),
-            quorum => quorum,
-        };
-        let w = w.resolve(Quorum::Majority, homes_min).unwrap_or(1);
-        let of_cluster = Self::new(cluster);
-        let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
-        Self { lossy_nodes_max, ..of_cluster }
-    }
-
-    /// If the result is true, the budget counts `node` as a node that has lost data.
-    pub fn may_lose_data(&mut self, node: u32) -> bool {
-        if self.lossy_nodes.contains(&node) {
-            return true;
-        }
-        let is_allowed = self.lossy_nodes.len() < self.lossy_nodes_max;
-        if is_allowed {
-            self.lossy_nodes.push(node);
-        }
-        is_allowed
-    }
-
-    pub fn may_go_down(&self, down: usize) -> bool {
-        down < self.down_max
-    }
-
-    /// Checks whether `fault` may strike while `down` nodes are down. If it can lose data, the budget counts its node.
-    fn allows(&mut self, fault: &Fault, down: usize) -> bool {
-        (fault.downtime().is_none() || self.may_go_down(down))
-            && lossy_node(fault).is_none_or(|node| self.may_lose_data(node))
-    }
-
-    /// Checks whether the cluster must survive the faults that `scenario` lists.
-    pub fn covers(mut self, scenario: &Scenario) -> bool {
-        self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
-        let loses_little = scenario.fault.iter().filter_map(lossy_node).all(|node| self.may_lose_data(node));
-        let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
-        let down_at =
-            |when: Span| downtimes.iter().filter(|(from, until)| *from <= when && when < *until).count();
-        let (members, n) = (scenario.cluster.nodes, u32::from(scenario.cluster.n));
-        let count = |is_counted: fn(&Fault) -> bool| {
-            scenario.fault.iter().filter(|fault| is_counted(fault)).count() as u32
-        };
-        let left = count(|fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. }));
-        loses_little
-            && downtimes.iter().all(|(from, _)| down_at(*from) <= self.down_max)
-            && members + count(|fault| matches!(fault, Fault::Join { .. })) >= left + n
-    }
-}
-
-fn lossy_node(fault: &Fault) -> Option<u32> {
-    match fault {
-        Fault::WipeDisk { node, .. }
-        | Fault::RestoreDisk { node, .. }
-        | Fault::StartCopy { node, .. }
-        | Fault::CopyBeside { node, .. }
-        | Fault::WipeKey { node, .. }
-        | Fault::CorruptRecord { node, .. }
-        | Fault::LyingSync { node, .. }
-        | Fault::DamageDisk { node, .. }
-        | Fault::Replace { node, .. }
-        | Fault::Remove { node, .. } => Some(*node),
-        _ => None,
-    }
-}
-
-fn fewest_homes(scenario: &Scenario) -> u8 {
-    let set = scenario.fault.iter().filter_map(|fault| match fault {
-        Fault::SetBucketProps { n_val, .. } => *n_val,
-        _ => None,
-    });
-    set.fold(scenario.cluster.n, u8::min)
-}
+const NO_SPARE: &str = "no spare node was left";
+const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
+const NO_LINK: &str = "the drawn nodes had no link between them";
 
 /// Draws random faults within a [`Budget`]. The caller has to inject them.
 #[derive(Debug)]
@@ -132,7 +45,9 @@ pub struct Nemesis {
     node_confirms_max: u8,
     keys: u32,
     budget: Budget,
-    next_fault: Option<Fault>,
+    next_fault: Option<(FaultKind, Fault)>,
+    /// The node for which the last `copy_stopped` was drawn.
+    copied_node: Option<u32>,
     follow_up: Option<FollowUp>,
 }
 
@@ -151,6 +66,7 @@ impl Nemesis {
             keys,
             budget: Budget::new(cluster),
             next_fault: None,
+            copied_node: None,
             follow_up: None,
         }
     }
@@ -174,39 +90,61 @@ impl Nemesis {
     /// Draws the next fault, which begins now. It returns `None` if the budget does not allow the drawn fault. `up`
     /// lists the running nodes, counted from 1. `down` is the number of other nodes, which are down but will run again.
     pub fn strike(&mut self, up: &[u32], down: usize) -> Option<Fault> {
-        if let Some(fault) = self.next_fault.take() {
-            return Some(fault);
-        }
-        let fault = match self.follow_up.take() {
-            Some(follow_up) => self.draw_follow_up(follow_up, up, down),
-            None => self.draw_fault(up, down),
-        }?;
-        self.plan_follow_up(&fault);
-        Some(fault)
+        self.draw(up, down).1.ok()
     }
 
-    fn draw_fault(&mut self, up: &[u32], down: usize) -> Option<Fault> {
+    /// Draws like [`Self::strike`], and also returns the kind, and why no fault of this kind can strike.
+    pub(super) fn draw(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
+        if let Some((kind, fault)) = self.next_fault.take() {
+            return (kind, Ok(fault));
+        }
+        let (kind, fault) = match self.follow_up.take() {
+            Some(follow_up) => self.draw_follow_up(follow_up, up, down),
+            None => self.draw_fault(up, down),
+        };
+        (kind, fault.inspect(|fault| self.plan_follow_up(fault)))
+    }
+
+    fn draw_fault(&mut self, up: &[u32], down: usize) -> (FaultKind, Draw) {
         let lasts = self.draw_duration();
         let kind = self.draw_kind();
-        let node = *up.get(self.stream.index(up.len()))?;
-        self.fault(kind, lasts, node, down)
+        let node = up.get(self.stream.index(up.len())).ok_or("no node was up");
+        (kind, node.and_then(|node| self.fault(kind, lasts, *node, down)))
     }
 
     fn draw_duration(&mut self) -> Span {
         Span::from_ns(exponential(&mut self.stream, self.spec.lasts).max(1_000_000))
     }
 
-    /// Returns `None` if the budget does not allow the fault.
-    fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Option<Fault> {
+    fn fault(&mut self, kind: FaultKind, lasts: Span, node: u32, down: usize) -> Draw {
+        if kind == FaultKind::After {
+            return self.draw_aimed(node, down);
+        }
         let fault = self.draw_settings(kind, lasts, node)?;
-        self.budget.allows(&fault, down).then_some(fault)
+        // The cluster cannot heal from a lying disk or a second process while they last.
+        let can_wait =
+            self.spec.losses_after_healing && !matches!(kind, FaultKind::LyingSync | FaultKind::CopyBeside);
+        match self.budget.admit(&fault, down) {
+            Err(NO_LOSS_LEFT) if can_wait => {
+                let waiting = Fault::After {
+                    at: Span::default(),
+                    event: Trigger::Healed,
+                    node: None,
+                    then: vec![fault],
+                };
+                self.budget.admit(&waiting, down).map(|()| waiting)
+            }
+            Ok(()) if kind == FaultKind::CopyStopped => {
+                self.copied_node = Some(node);
+                Ok(fault)
+            }
+            admitted => admitted.map(|()| fault),
+        }
     }
 
-    fn draw_settings(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
-        const DAMAGES: [DiskDamage; 4] =
-            [DiskDamage::Page, DiskDamage::Segment, DiskDamage::BootFile, DiskDamage::ClusterFile];
+    fn draw_settings(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Draw {
         let at = Span::default();
-        Some(match kind {
+        Ok(match kind {
             FaultKind::Crash => Fault::Crash { at, lasts, node },
             FaultKind::Kill => Fault::Kill { at, lasts, node },
             FaultKind::WipeDisk => Fault::WipeDisk { at, lasts, node },
@@ -222,8 +160,10 @@ impl Nemesis {
             FaultKind::ClockJump => {
                 Fault::ClockJump { at, node, by_ms: self.stream.between(0, 120_000) as i64 - 60_000 }
             }
-            FaultKind::Join => Fault::Join { at, node: self.take_spare()? },
-            FaultKind::Leave => self.may_leave().then_some(Fault::Leave { at, node })?,
+            FaultKind::Join => Fault::Join { at, node: self.take_spare().ok_or(NO_SPARE)? },
+            FaultKind::Leave => {
+                self.may_leave().then_some(Fault::Leave { at, node }).ok_or(TOO_FEW_MEMBERS)?
+            }
             FaultKind::Replace => self.replacement(at, node)?,
             FaultKind::Pause => Fault::Pause { at, lasts, node },
             FaultKind::Suspend => Fault::Suspend { at, lasts, node },
@@ -233,13 +173,48 @@ impl Nemesis {
                 Fault::RollingRestart { at, lasts: self.draw_ms(10, every.ns() / 1_000_000), every }
             }
             FaultKind::LyingSync => Fault::LyingSync { at, lasts, node },
-            FaultKind::DamageDisk => {
-                Fault::DamageDisk { at, lasts, node, what: DAMAGES[self.stream.index(DAMAGES.len())] }
-            }
+            FaultKind::DamageDisk => Fault::DamageDisk { at, lasts, node, what: self.pick(&DAMAGES) },
             FaultKind::ReadErrors => Fault::ReadErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
             FaultKind::WriteErrors => Fault::WriteErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
             FaultKind::SyncErrors => Fault::SyncErrors { at, lasts, node, one_in: self.draw_number(1, 4) },
             FaultKind::DiskFull => Fault::DiskFull { at, lasts, node },
+            FaultKind::DiskStall => {
+                let what = self.pick(&[Stall::Everything, Stall::Writes, Stall::Syncs]);
+                Fault::DiskStall { at, lasts, node, what }
+            }
+            FaultKind::SetProps => {
+                self.next_fault = self.draw_peer(node).map(|other| (kind, self.props(other)));
+                self.props(node)
+            }
+            FaultKind::Reshare => {
+                let (weight, zone) = (self.draw_number(1, 4) as u16, self.draw_number(0, 3));
+                Fault::Reshare { at, node, weight, zone }
+            }
+            FaultKind::PowerCut => Fault::PowerCut { at, lasts },
+            FaultKind::RestoreCluster => {
+                let is_empty = self.stream.below(2) == 0 && self.budget.clone().may_lose_data(node);
+                Fault::RestoreCluster {
+                    at,
+                    lasts,
+                    back: Span::default(),
+                    empty: Vec::from_iter(is_empty.then_some(node)),
+                }
+            }
+            FaultKind::CopyStopped => {
+                let nodes = Vec::from_iter((self.stream.below(3) > 0).then_some(node));
+                Fault::CopyStopped { at, lasts, nodes }
+            }
+            FaultKind::RollBack => {
+                let node = self.copied_node.ok_or("no copy_stopped had copied a disk")?;
+                Fault::RollBack { at, lasts, nodes: vec![node] }
+            }
+            _ => self.draw_link_fault(kind, lasts, node).ok_or(NO_LINK)?,
+        })
+    }
+
+    fn draw_link_fault(&mut self, kind: FaultKind, lasts: Span, node: u32) -> Option<Fault> {
+        let at = Span::default();
+        Some(match kind {
             FaultKind::Partition => Fault::Partition { at, lasts, side: self.draw_side()? },
             FaultKind::Flapping => {
                 let every = self.draw_ms(20, 1_000);
@@ -247,22 +222,23 @@ impl Nemesis {
             }
             FaultKind::PartialPartition => Fault::PartialPartition { at, lasts, pairs: self.draw_pairs()? },
             FaultKind::SlowNode => Fault::SlowNode { at, lasts, node, factor: self.draw_number(2, 200) },
-            FaultKind::OneWay | FaultKind::DropAcks | FaultKind::LateLink => {
+            FaultKind::OneWay => {
+                Fault::OneWay { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
+            }
+            FaultKind::DropAcks => {
+                Fault::DropAcks { at, lasts, from: vec![node], to: vec![self.draw_peer(node)?] }
+            }
+            FaultKind::LateLink => {
                 let (from, to) = (vec![node], vec![self.draw_peer(node)?]);
-                match kind {
-                    FaultKind::OneWay => Fault::OneWay { at, lasts, from, to },
-                    FaultKind::DropAcks => Fault::DropAcks { at, lasts, from, to },
-                    _ => {
-                        let (percent, by) = (self.draw_number(5, 100), self.draw_ms(50, 5_000));
-                        Fault::LateLink { at, lasts, from, to, percent, by }
-                    }
-                }
+                let (percent, by) = (self.draw_number(5, 100), self.draw_ms(50, 5_000));
+                Fault::LateLink { at, lasts, from, to, percent, by }
             }
-            FaultKind::SetProps => {
-                self.next_fault = self.draw_peer(node).map(|other| self.props(other));
-                self.props(node)
-            }
+            _ => unreachable!("{kind:?} is no fault of links"),
         })
+    }
+
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        from[self.stream.index(from.len())]
     }
 
     fn draw_number(&mut self, min: u64, max: u64) -> u32 {
@@ -299,16 +275,16 @@ impl Nemesis {
     }
 
     /// Replaces `node` by a spare node, or removes it if there is none. Either can lose the data of `node`.
-    fn replacement(&mut self, at: Span, node: u32) -> Option<Fault> {
+    fn replacement(&mut self, at: Span, node: u32) -> Draw {
         if !self.budget.may_lose_data(node) {
-            return None;
+            return Err(NO_LOSS_LEFT);
         }
         match self.take_spare() {
             Some(with) => {
                 self.members -= 1;
-                Some(Fault::Replace { at, node, with })
+                Ok(Fault::Replace { at, node, with })
             }
-            None => self.may_leave().then_some(Fault::Remove { at, node }),
+            None => self.may_leave().then_some(Fault::Remove { at, node }).ok_or(TOO_FEW_MEMBERS),
         }
     }
 
@@ -341,31 +317,4 @@ impl Nemesis {
 
 fn exponential(stream: &mut Stream, mean: Span) -> u64 {
     (-libm::log(stream.unit()) * mean.ns() as f64) as u64
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn fewer_than_w_nodes_may_lose_data() {
-        let scenario: crate::Scenario = r#"
-            name = "t"
-            about = "t"
-            duration = "1s"
-            settle = "1s"
-            cluster = { nodes = 5, n = 5, w = 3 }
-            workload.cart = { clients = 1, carts = 1, think = { fixed = { value = "1ms" } } }
-        "#
-        .parse()
-        .unwrap();
-        let mut budget = Budget::new(&scenario.cluster);
-        assert!(budget.may_lose_data(4) && budget.may_lose_data(2) && budget.may_lose_data(4));
-        assert!(!budget.may_lose_data(1), "W = 3 survives the loss of two nodes' data");
-        assert!(budget.may_go_down(1) && !budget.may_go_down(2));
-        let (at, lasts, one_in) = (Span::default(), Span::from_ms(500), 1);
-        let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
-        let all_fail = crate::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
-        assert!(Budget::new(&scenario.cluster).covers(&all_fail), "a disk that says no loses nothing");
-    }
 }

@@ -1,6 +1,7 @@
 //! Simulates the network: directed links between nodes, with latency, loss, duplication, reordering and faults.
 
 pub(crate) mod message_role;
+mod outages;
 mod pending_requests;
 
 use std::collections::BTreeMap;
@@ -8,6 +9,7 @@ use std::collections::BTreeMap;
 use cartwheel_core::message::{Message, ReplicaMessage};
 
 use self::message_role::Role;
+use self::outages::LinkOutages;
 use self::pending_requests::PendingRequests;
 use crate::scenario::NetworkSpec;
 use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
@@ -28,6 +30,7 @@ pub struct Network {
     changed_ns: BTreeMap<(u32, u32), u64>,
     /// Random loss, duplication, reordering and queueing have ended for good.
     is_healed: bool,
+    pub outages: LinkOutages,
     /// Lost messages count too.
     pub sent: u64,
     pub lost: u64,
@@ -58,6 +61,7 @@ impl Network {
             faults: BTreeMap::new(),
             changed_ns: BTreeMap::new(),
             is_healed: false,
+            outages: LinkOutages::default(),
             sent: 0,
             lost: 0,
             duplicated: 0,
@@ -88,6 +92,9 @@ impl Network {
         let late_by = late_by + faults.iter().map(|fault| fault.lateness(draw)).sum::<u64>();
         if is_dropped || (is_lost && !self.is_healed) {
             self.lost += 1;
+            if !is_dropped {
+                self.outages.on_message(now_ns, (from, to), message, None);
+            }
             return [None, None].into_iter().flatten();
         }
         let is_doubled = is_doubled && !self.is_healed;
@@ -98,6 +105,7 @@ impl Network {
         let is_limited = self.spec.bandwidth_kib > 0 && !self.is_healed;
         let queued_ns = if is_limited { self.transmit(now_ns, (from, to), size(message)) } else { 0 };
         let first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
+        self.outages.on_message(now_ns, (from, to), message, Some(first));
         [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
     }
 
@@ -131,6 +139,7 @@ impl Network {
 
     pub fn add_fault(&mut self, now_ns: u64, from: u32, to: u32, fault: LinkFault) {
         self.faults.entry((from, to)).or_default().push(fault);
+        self.outages.begin(now_ns, (from, to), fault);
         self.changed_ns.insert((from, to), now_ns);
     }
 
@@ -139,6 +148,7 @@ impl Network {
         let Some(faults) = self.faults.get_mut(&(from, to)) else { return };
         if let Some(at) = faults.iter().position(|other| *other == fault) {
             faults.remove(at);
+            self.outages.end(now_ns, (from, to), fault);
             self.changed_ns.insert((from, to), now_ns);
         }
         if faults.is_empty() {
@@ -151,6 +161,7 @@ impl Network {
         for link in std::mem::take(&mut self.faults).into_keys() {
             self.changed_ns.insert(link, now_ns);
         }
+        self.outages.end_all(now_ns);
         self.is_healed = true;
     }
 

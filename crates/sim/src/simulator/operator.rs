@@ -1,14 +1,17 @@
 //! Simulates operators, who start new nodes and change the cluster's members. They repeat each step until it succeeds.
 
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::membership::{Change, Cluster, Departure, MemberStatus, Plan, PlanError, Share};
+use cartwheel_core::membership::{Change, Cluster, Departure, MemberStatus, Plan, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 
+use super::fault_log::{Origin, Strike};
 use super::settings::{SettingState, SettingTask};
 use super::{Event, Process, Simulator};
-use crate::scenario::{Counter, Fault};
+use crate::scenario::{Counter, Fault, share};
 
 pub(super) const RETRY_NS: u64 = 200_000_000;
+
+const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
 
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
@@ -24,6 +27,11 @@ struct MembershipTask {
     call: Option<CallId>,
     /// The number of the next attempt. Scheduled events for earlier attempts are ignored.
     attempt: u32,
+    origin: Origin,
+    /// The counter is taken when the cluster has made the change.
+    counter: Option<Counter>,
+    /// A change that was never staged is the work of another task.
+    was_staged: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,33 +64,80 @@ impl Operator {
 }
 
 impl Simulator<'_> {
-    /// Gives an operator the task of `fault`. A node that is down when it is replaced is declared dead for good.
-    pub(super) fn request_membership_change(&mut self, fault: &Fault) {
-        let (counter, node, change) = match fault {
-            Fault::Join { node, .. } => {
-                self.start_new_node(node - 1);
-                (Counter::Joins, node, Change::Join(Share::default()))
-            }
-            Fault::Leave { node, .. } => (Counter::Leaves, node, Change::Leave),
-            Fault::Replace { node, with, .. } => {
-                self.start_new_node(with - 1);
-                let is_down = self.processes[*node as usize - 1].node.is_none();
-                if is_down {
-                    self.destroy(node - 1);
-                }
+    /// Gives an operator the task of `fault`. A node that is down when it is replaced is declared dead for good. The fault
+    /// strikes only when the cluster has taken the change, so the result is always the reason why it has not.
+    pub(super) fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
+        let node = fault.nodes()[0] - 1;
+        let (counter, change) = match *fault {
+            Fault::Join { .. } => (Counter::Joins, Change::Join(self.scenario.cluster.share_of(node + 1))),
+            Fault::Leave { .. } => (Counter::Leaves, Change::Leave),
+            Fault::Reshare { weight, zone, .. } => (Counter::Reshares, Change::Reshare(share(weight, zone))),
+            Fault::Replace { with, .. } => {
+                let is_down = self.processes[node as usize].node.is_none();
                 let departure = if is_down { Departure::Dead } else { Departure::Alive };
-                (Counter::Replacements, node, Change::Replace { with: NodeId(u64::from(*with)), departure })
+                (Counter::Replacements, Change::Replace { with: NodeId(with.into()), departure })
             }
-            Fault::Remove { node, .. } => {
-                self.destroy(node - 1);
-                (Counter::Removals, node, Change::Remove)
-            }
-            _ => return,
+            _ => (Counter::Removals, Change::Remove),
         };
-        self.count(counter);
-        let (task, node) = (self.operator.tasks.len(), node - 1);
-        self.operator.tasks.push(MembershipTask { node, change, step: Step::Stage, call: None, attempt: 0 });
+        self.check_possible(node, &change)?;
+        match change {
+            Change::Join(_) => self.start_new_node(node),
+            Change::Replace { with, .. } => self.start_new_node(with.0 as u32 - 1),
+            // Two operators with different shares for one node would undo each other's change for ever.
+            Change::Reshare(_) => {
+                let is_earlier = |task: &&mut MembershipTask| {
+                    task.node == node && matches!(task.change, Change::Reshare(_))
+                };
+                self.operator.tasks.iter_mut().filter(is_earlier).for_each(|task| task.step = Step::Done);
+            }
+            Change::Leave | Change::Remove => {}
+        }
+        if change.is_forced() {
+            self.destroy(node);
+        }
+        let (task, counter) = (self.operator.tasks.len(), Some(counter));
+        self.operator.tasks.push(MembershipTask {
+            node,
+            change,
+            step: Step::Stage,
+            call: None,
+            attempt: 0,
+            origin,
+            counter,
+            was_staged: false,
+        });
         self.schedule_attempt(task, 0);
+        Err("the cluster never took the change")
+    }
+
+    /// Refuses a change that no later attempt can make, before it destroys a node or an operator waits for ever.
+    fn check_possible(&self, node: u32, change: &Change) -> Strike {
+        let (founders, tasks) = (self.scenario.cluster.nodes, &self.operator.tasks);
+        let is_new = |node: u32| node >= founders && self.processes[node as usize].starts == 0;
+        let joins_later = |node: u32| {
+            self.scenario.all_faults().any(|fault| match *fault {
+                Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node + 1,
+                _ => false,
+            })
+        };
+        let departs = |node: u32| {
+            let is_departure =
+                |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
+            tasks.iter().filter(is_departure).any(|task| task.node == node && !task.has_failed())
+        };
+        let stays =
+            |other: &u32| *other != node && (!is_new(*other) || joins_later(*other)) && !departs(*other);
+        let staying = (0..self.processes.len() as u32).filter(stays).count();
+        match change {
+            Change::Join(_) if !is_new(node) => Err("the node is no unused spare node"),
+            Change::Join(_) => Ok(()),
+            _ if is_new(node) && (change.is_forced() || !joins_later(node)) => Err("the node was no member"),
+            Change::Replace { with, .. } if !is_new(with.0 as u32 - 1) => {
+                Err("`with` is no unused spare node")
+            }
+            Change::Remove if staying < self.scenario.cluster.n.into() => Err(TOO_FEW_MEMBERS),
+            _ => Ok(()),
+        }
     }
 
     fn start_new_node(&mut self, node: u32) {
@@ -134,13 +189,25 @@ impl Simulator<'_> {
             (_, true) => Step::Stage,
             _ => Step::Verify,
         };
+        let entry = &mut self.operator.tasks[task];
+        let origin = entry.origin;
+        if let Some(counter) = entry.counter.take_if(|_| entry.was_staged && !none) {
+            self.count(counter);
+            self.fault_log.note(origin, Ok(()));
+        } else if entry.step == Step::Done {
+            self.fault_log.note(origin, Err("the status of the node did not allow the change"));
+        }
     }
 
     pub(super) fn on_admin_reply(&mut self, reply: &AdminReply) {
         let Some(index) = self.operator.tasks.iter().position(|task| task.call == Some(reply.call)) else {
             return self.on_setting_reply(reply);
         };
-        self.operator.tasks[index].on_reply(&reply.result);
+        let task = &mut self.operator.tasks[index];
+        task.on_reply(&reply.result);
+        if task.step == Step::Abandon {
+            self.fault_log.note(task.origin, Err(TOO_FEW_MEMBERS));
+        }
         // After an error, the next attempt is already scheduled.
         if reply.result.is_ok() {
             self.schedule_attempt(index, 0);
@@ -149,6 +216,10 @@ impl Simulator<'_> {
 }
 
 impl MembershipTask {
+    fn has_failed(&self) -> bool {
+        matches!(self.step, Step::Abandon | Step::Done) && self.counter.is_some() && !self.change.is_forced()
+    }
+
     fn op(&self) -> Option<AdminOp> {
         match self.step {
             Step::Stage => {
@@ -162,6 +233,7 @@ impl MembershipTask {
 
     fn on_reply(&mut self, result: &Result<Option<Plan>, PlanError>) {
         self.call = None;
+        self.was_staged |= self.step == Step::Stage && result.is_ok();
         self.step = match (self.step, result) {
             (Step::Stage, Ok(_)) => Step::Commit,
             (Step::Commit, Ok(_)) => Step::Verify,
@@ -185,7 +257,10 @@ impl MembershipTask {
         let at_least = |node: NodeId, status: MemberStatus| cluster.status(node) >= Some(status);
         let node = NodeId(u64::from(self.node) + 1);
         match &self.change {
-            Change::Join(_) | Change::Reshare(_) => at_least(node, MemberStatus::Member),
+            Change::Join(_) => at_least(node, MemberStatus::Member),
+            Change::Reshare(share) => {
+                cluster.members.get(&node).is_some_and(|member| member.share.value == *share)
+            }
             Change::Leave => at_least(node, MemberStatus::Leaving),
             Change::Remove => at_least(node, MemberStatus::Left),
             Change::Replace { with, .. } => {

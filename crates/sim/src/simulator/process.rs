@@ -10,11 +10,11 @@ use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, Input, Key, Node, Outbox, RepairMechanisms, Status};
 
 use super::device::{Device, latency_of};
-use super::listings::indexer;
+use super::disk_errors::{DiskErrors, ErrorRate};
 use super::{Event, NodeEvent, Simulator};
-use crate::scenario::{Counter, Scenario, Span};
+use crate::scenario::{Counter, Scenario, Span, Trigger};
 use crate::simulator::clock::Clock;
-use crate::simulator::disk::Disk;
+use crate::simulator::disk::{Disk, Limits};
 use crate::simulator::event_seeds::{DiskWork, EventPlace, Subject};
 use crate::simulator::oracle::NodeStart;
 use crate::simulator::streams::{Component, Draws, Stream, Streams};
@@ -42,6 +42,8 @@ pub(crate) struct Process {
     pub disk_errors: DiskErrors,
     /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
     pub copies: Vec<(u64, Disk)>,
+    /// The last copy of the disk that was made while the node was stopped, with its time.
+    pub stopped_copy: Option<(u64, Disk)>,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub(super) device: Device,
     /// The time at which the disk has applied all updates that were submitted so far.
@@ -50,48 +52,6 @@ pub(crate) struct Process {
     timer_at: Option<u64>,
     /// The timeout of the node for which a timer event has been scheduled last.
     timer_for: Option<Instant>,
-}
-
-/// The errors of a disk. In each pair `(until_ns, one_in)`, one in `one_in` operations fails until the time `until_ns`.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct DiskErrors {
-    pub reads: (u64, u32),
-    pub writes: (u64, u32),
-    pub syncs: (u64, u32),
-}
-
-impl DiskErrors {
-    /// Returns the time since which reads and writes have not failed, or `None` if they can fail now.
-    fn none_since(self, now_ns: u64) -> Option<u64> {
-        let until_ns = self.reads.0.max(self.writes.0);
-        (until_ns <= now_ns).then_some(until_ns)
-    }
-
-    pub fn end(&mut self, now_ns: u64) {
-        self.reads.0 = self.reads.0.min(now_ns);
-        self.writes.0 = self.writes.0.min(now_ns);
-        self.syncs.0 = self.syncs.0.min(now_ns);
-    }
-
-    fn fails_sync(self, now_ns: u64, draws: impl FnOnce() -> Draws) -> bool {
-        let (until_ns, one_in) = self.syncs;
-        now_ns < until_ns && draws().below(u64::from(one_in)) == 0
-    }
-
-    /// Returns the counter for the error if `op` fails.
-    fn fails_op(self, op: &StorageOp, now_ns: u64, draws: impl FnOnce() -> Draws) -> Option<Counter> {
-        let ((until_ns, one_in), counter) = match op {
-            StorageOp::Apply { .. } | StorageOp::SaveCluster { .. } => (self.writes, Counter::WriteErrors),
-            // Hash trees are in memory, so reading them does not use the disk.
-            StorageOp::TreeHashes { .. } => return None,
-            _ => (self.reads, Counter::ReadErrors),
-        };
-        (now_ns < until_ns && draws().below(u64::from(one_in)) == 0).then_some(counter)
-    }
-}
-
-fn attempt<T>(fails: bool, execute: impl FnOnce() -> T) -> Result<T, StorageError> {
-    if fails { Err(StorageError::Failed) } else { Ok(execute()) }
 }
 
 /// Classifies `op` for its random numbers.
@@ -122,7 +82,8 @@ impl Process {
             starts: 0,
             node: None,
             exists: index < scenario.cluster.nodes,
-            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions),
+            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions)
+                .with_limits(Limits::of(&scenario.disk)),
             clock: Clock {
                 offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
                 drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
@@ -136,6 +97,7 @@ impl Process {
             crash_loop_until_ns: 0,
             disk_errors: DiskErrors::default(),
             copies: Vec::new(),
+            stopped_copy: None,
             device: Device::default(),
             disk_free_at: 0,
             timer_at: None,
@@ -165,7 +127,7 @@ impl Process {
         self.status().is_some_and(|status| status.held_back(now).is_none())
     }
 
-    /// Returns the time since which the process has run without a pause and without read or write errors.
+    /// Returns the time since which the process has run without a pause and without errors or stalls of its disk.
     pub fn well_since(&self, now_ns: u64) -> Option<u64> {
         Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
     }
@@ -175,7 +137,7 @@ impl Process {
     }
 
     pub fn new_disk(&mut self) -> Disk {
-        Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions())
+        Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions()).with_limits(self.disk.limits)
     }
 
     /// Returns the newest copy of the disk that was made at `at_ns` or earlier, or else the oldest copy.
@@ -189,6 +151,7 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
     Config {
         founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
+        shares: cluster.founders_shares(),
         n: cluster.n,
         r: cluster.r.0,
         w: cluster.w.0,
@@ -261,6 +224,7 @@ impl Simulator<'_> {
             self.report_durable_commits(node);
         }
         self.schedule_timer(node);
+        self.on_trigger(node, Trigger::Started);
     }
 
     fn report_durable_commits(&mut self, node: u32) {
@@ -330,56 +294,26 @@ impl Simulator<'_> {
             return;
         }
         let StorageRequest { ticket, op } = request;
-        let (errors, (_, subject)) = (process.disk_errors, classify(&op));
-        let error = errors.fails_op(&op, self.now, || self.disk_draws(node, DiskWork::Fail, subject));
-        error.into_iter().for_each(|counter| self.count(counter));
-        let fails = error.is_some();
-        let disk = &mut self.processes[node as usize].disk;
+        let fails = self.fails(node, process.disk_errors.rate_of(&op), classify(&op).1);
         let completion = match op {
-            StorageOp::Read { key } => {
-                let result = attempt(fails, || disk.load(&key)).flatten();
-                StorageCompletion::Read { ticket, result }
+            StorageOp::Apply { key, update } if !fails => {
+                StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
             }
-            StorageOp::ScanHints { home, after, limit } => {
-                let result = attempt(fails, || disk.scan_hints(home, after.as_ref(), limit));
-                StorageCompletion::Hints { ticket, result }
-            }
-            StorageOp::TreeHashes { partition, nodes } => {
-                let result = attempt(fails, || disk.tree_hashes(partition, &nodes));
-                StorageCompletion::TreeHashes { ticket, result }
-            }
-            StorageOp::LeafKeys { partition, leaves } => {
-                let result = attempt(fails, || disk.leaf_keys(partition, &leaves));
-                StorageCompletion::LeafKeys { ticket, result }
-            }
-            StorageOp::ScanPartition { partition, after, limit } => {
-                let result = attempt(fails, || disk.scan_partition(partition, after.as_ref(), limit));
-                StorageCompletion::Page { ticket, result }
-            }
-            StorageOp::ScanTombstones { after, limit } => {
-                let result = attempt(fails, || disk.scan_tombstones(after.as_ref(), limit));
-                StorageCompletion::Page { ticket, result }
-            }
-            StorageOp::Occupied => {
-                StorageCompletion::Occupied { ticket, result: attempt(fails, || disk.occupied()) }
-            }
-            StorageOp::Scan { scan } => {
-                StorageCompletion::Found { ticket, result: attempt(fails, || disk.scan(&scan, indexer)) }
-            }
-            StorageOp::Names { keys } => {
-                let result = attempt(fails, || keys.iter().map(|key| disk.name(key)).collect());
-                StorageCompletion::Names { ticket, result }
-            }
-            StorageOp::SaveCluster { cluster } => {
-                StorageCompletion::Saved { ticket, result: attempt(fails, || disk.cluster = Some(cluster)) }
-            }
-            StorageOp::Apply { key, update } => {
-                let result = attempt(fails, || self.apply(node, ticket, &key, &update)).flatten();
-                StorageCompletion::Applied { ticket, result }
-            }
+            op => self.processes[node as usize].disk.execute(ticket, op, fails),
         };
         self.finish_job(node);
         self.handle(node, Input::Storage(completion));
+    }
+
+    /// Decides whether an operation of the disk fails, and counts it if so.
+    fn fails(&mut self, node: u32, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
+        let fails = self.now < rate.until_ns
+            && self.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
+        if let Some(origin) = rate.origin.filter(|_| fails) {
+            self.count(counter);
+            self.fault_log.note(origin, Ok(()));
+        }
+        fails
     }
 
     fn apply(
@@ -390,11 +324,12 @@ impl Simulator<'_> {
         update: &Update,
     ) -> Result<Result<Change, UpdateError>, StorageError> {
         let disk = &mut self.processes[node as usize].disk;
-        if disk.is_damaged(key) && !matches!(update, Update::Salvage { .. }) {
-            return Err(StorageError::Corrupt);
-        }
         let before = disk.read(key).clone();
-        let result = disk.apply(ticket, key, update);
+        let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
+            if *error == StorageError::Failed {
+                self.count(Counter::RecordsTooLarge);
+            }
+        })?;
         if let Ok(change) = &result {
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
         }
@@ -417,9 +352,9 @@ impl Simulator<'_> {
 
     /// Returns whether a sync of the batch has to be scheduled.
     pub(super) fn write_batch(&mut self, node: u32) -> bool {
-        let written = self.processes[node as usize].disk.log.write();
+        let written = self.processes[node as usize].disk.write_batch();
         written.unwrap_or_else(|_| {
-            self.crash(node, DISK_FAILURE_DOWNTIME);
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
             false
         })
     }
@@ -429,13 +364,10 @@ impl Simulator<'_> {
         if process.starts != start || process.node.is_none() {
             return;
         }
-        let errors = process.disk_errors;
-        let fails = errors.fails_sync(self.now, || self.disk_draws(node, DiskWork::Fail, Subject::NONE));
-        if fails {
-            self.count(Counter::SyncErrors);
-        }
+        let fails = self.fails(node, (process.disk_errors.syncs, Counter::SyncErrors), Subject::NONE);
         let Ok(through) = self.processes[node as usize].disk.log.sync(fails) else {
-            return self.crash(node, DISK_FAILURE_DOWNTIME);
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            return;
         };
         self.finish_job(node);
         if let Some(through) = through {

@@ -80,6 +80,13 @@ impl<E> Queue<E> {
         entries.map(|entry| (entry.at(), &self.events[entry.slot()]))
     }
 
+    /// Removes the events for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| keep(event));
+        self.soon.retain(|entry| self.events.contains(entry.slot()));
+        self.heap.retain(|Reverse(entry)| self.events.contains(entry.slot()));
+    }
+
     pub fn is_empty(&self) -> bool {
         self.events.is_empty()
     }

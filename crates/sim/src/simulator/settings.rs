@@ -4,14 +4,16 @@ use cartwheel_core::id::CallId;
 use cartwheel_core::membership::{Bucket, PlanError, Props, TypeError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input, Key};
 
+use super::fault_log::Origin;
 use super::operator::RETRY_NS;
 use super::{Event, Simulator};
-use crate::scenario::{Counter, Fault, TypeStep};
+use crate::scenario::{Counter, Fault, QuorumSpec, TypeStep};
 
 #[derive(Debug)]
 pub(super) struct SettingTask {
     node: u32,
     op: AdminOp,
+    origin: Origin,
     pub state: SettingState,
 }
 
@@ -24,7 +26,7 @@ pub(super) enum SettingState {
 }
 
 impl Simulator<'_> {
-    pub(super) fn request_setting(&mut self, fault: &Fault) {
+    pub(super) fn request_setting(&mut self, origin: Origin, fault: &Fault) {
         let (node, op) = match *fault {
             Fault::SetBucketProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. }
             | Fault::SetProps { node, bucket, node_confirms, allow_mult, last_write_wins, .. } => {
@@ -32,13 +34,23 @@ impl Simulator<'_> {
                 let props = Props { n_val, node_confirms, allow_mult, last_write_wins, ..Props::default() };
                 (node, AdminOp::SetProps { bucket: self.bucket(bucket), props })
             }
+            Fault::SetQuorums { node, bucket, r, w, pr, pw, dw, notfound_ok, basic_quorum, .. } => {
+                let [r, w, pr, pw, dw] =
+                    [r, w, pr, pw, dw].map(|quorum| quorum.map(|QuorumSpec(quorum)| quorum));
+                let props = Props { r, w, pr, pw, dw, notfound_ok, basic_quorum, ..Props::default() };
+                (node, AdminOp::SetProps { bucket: self.bucket(bucket), props })
+            }
+            Fault::ResetProps { node, bucket, .. } => {
+                (node, AdminOp::ResetProps { bucket: self.bucket(bucket) })
+            }
             Fault::SetType { node, ref name, step, node_confirms, .. } => {
                 (node, type_op(name, step, node_confirms))
             }
             _ => return,
         };
         let task = self.operator.settings.len();
-        self.operator.settings.push(SettingTask { node: node - 1, op, state: SettingState::Open });
+        self.operator.settings.push(SettingTask { node: node - 1, op, origin, state: SettingState::Open });
+        self.fault_log.note(origin, Err("the node never took the change"));
         self.attempt_setting_task(task);
     }
 
@@ -72,20 +84,23 @@ impl Simulator<'_> {
         let task = self.operator.settings.iter_mut().find(|task| task.state == requested);
         let Some(task) = task else { return };
         let counter = match task.op {
-            AdminOp::SetProps { .. } => Counter::PropsSet,
+            AdminOp::SetProps { .. } | AdminOp::ResetProps { .. } => Counter::PropsSet,
             _ => Counter::TypesSet,
         };
-        match &reply.result {
-            Ok(_) => {
-                task.state = SettingState::Done;
-                self.count(counter);
+        let strike = match &reply.result {
+            Ok(_) => Ok(()),
+            Err(PlanError::Type(TypeError::AlreadyActive)) => Err("another operator had activated the type"),
+            // No attempt would succeed.
+            Err(PlanError::Props(_)) => {
+                Err("the properties were invalid, perhaps only together with earlier ones")
             }
-            // Another operator has created and activated the type.
-            Err(PlanError::Type(TypeError::AlreadyActive)) => task.state = SettingState::Done,
-            // The properties are invalid, perhaps only together with earlier changes. No attempt would succeed.
-            Err(PlanError::Props(_)) => task.state = SettingState::Done,
             // The next attempt is already scheduled.
-            Err(_) => {}
+            Err(_) => return,
+        };
+        task.state = SettingState::Done;
+        self.fault_log.note(task.origin, strike);
+        if strike.is_ok() {
+            self.count(counter);
         }
     }
 }

@@ -83,6 +83,15 @@ impl Hasher for Size {
     fn write(&mut self, bytes: &[u8]) {
         self.0 += bytes.len() as u64;
     }
+
+    /// Lengths and the numbers of variants count as 64 bits on every machine.
+    fn write_usize(&mut self, value: usize) {
+        self.write_u64(value as u64);
+    }
+
+    fn write_isize(&mut self, value: isize) {
+        self.write_u64(value as u64);
+    }
 }
 
 #[cfg(test)]

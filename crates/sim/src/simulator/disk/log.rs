@@ -147,7 +147,8 @@ impl Log {
     }
 
     /// Writes all updates since the last batch. It returns false if a sync runs, nothing is new, or the disk is full.
-    pub fn write(&mut self) -> Result<bool, FileError> {
+    /// The number of each update is repeated until it fills `update_bytes`.
+    pub fn write(&mut self, update_bytes: usize) -> Result<bool, FileError> {
         self.begin()?;
         let is_syncing = self.written != self.synced;
         if self.before_doubtful_batch.is_some() || is_syncing || self.applied == self.written {
@@ -158,6 +159,7 @@ impl Log {
         // Every batch contains the last number, because an empty frame has another meaning in the journal: it is a seal.
         let numbers =
             self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
+        let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
         let journal = self.journal.get_mut().expect("`begin` has created the journal");
         match journal.write(|payload| numbers.for_each(|number| payload.extend(number.to_le_bytes()))) {
             Ok(_) => (self.written, self.written_ticket) = (self.applied, self.applied_ticket),
@@ -209,40 +211,24 @@ impl Log {
         self.journal_mut().files_mut().set_ignores_syncs(is_lying);
     }
 
-    /// Damages a random page of a random segment: flips a bit in its first bytes, or overwrites the page with zeros.
-    pub fn damage_page(&mut self, draws: &mut Draws) {
-        let Some(name) = self.draw_segment(draws) else { return };
-        self.journal_mut().files_mut().damage(&name, |bytes| {
-            let page = draws.below((bytes.len() / PAGE_BYTES) as u64) as usize * PAGE_BYTES;
-            if draws.below(2) == 0 {
-                bytes[page..page + PAGE_BYTES].fill(0);
-            } else {
-                bytes[page + draws.below(64) as usize] ^= 1 << draws.below(8);
-            }
-        });
+    pub fn files_mut(&mut self) -> &mut Directory {
+        self.journal_mut().files_mut()
     }
 
     pub fn lose_segment(&mut self, draws: &mut Draws) {
-        if let Some(name) = self.draw_segment(draws) {
+        if let Some(name) = draw_segment(self.journal().files(), draws) {
             let files = self.journal_mut().files_mut();
             files.remove(&name).and_then(|()| files.sync_directory()).expect("it was there");
         }
-    }
-
-    fn draw_segment(&self, draws: &mut Draws) -> Option<String> {
-        let mut names = self.journal().files().list().unwrap_or_default();
-        names.retain(|name| name.ends_with(".wal"));
-        (!names.is_empty()).then(|| names.swap_remove(draws.below(names.len() as u64) as usize))
     }
 
     /// Returns the directory as a power cut leaves it. A disk with lying syncs has written the first part of the
     /// unsynced changes, up to a random point. Other disks can have lost any of them, in whole or in part.
     pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
         let files = self.journal().files();
-        let mut draw = |count| draws.below(count as u64) as usize;
         files.after_power_cut(match self.is_lying {
-            true => PowerCut::First(draw(files.unsynced() + 1)),
-            false => PowerCut::draw(files.unsynced(), draw),
+            true => PowerCut::First(draws.index(files.unsynced() + 1)),
+            false => PowerCut::draw(files.unsynced(), |count| draws.index(count)),
         })
     }
 
@@ -266,7 +252,7 @@ impl Log {
         let mut before_last_batch = update;
         let (journal, damage) = Journal::open(directory, batch, salt, |_, payload| {
             let numbers =
-                payload.chunks_exact(8).map(|it| u64::from_le_bytes(it.try_into().expect("8 bytes")));
+                payload.as_chunks().0.chunk_by(PartialEq::eq).map(|same| u64::from_le_bytes(same[0]));
             before_last_batch = updates.last().copied().unwrap_or(update).max(update);
             updates.extend(numbers);
         })
@@ -291,4 +277,25 @@ impl Log {
     pub fn keep(&mut self, update: LoggedUpdate) {
         self.recent.push_back(update);
     }
+}
+
+/// Damages a random page of a random segment: flips a bit in its first bytes, or overwrites the page with zeros.
+pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
+    let Some(name) = draw_segment(files, draws) else { return };
+    files.damage(&name, |bytes| {
+        let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
+        // A power cut can leave a new segment without a whole page.
+        let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else { return };
+        if draws.below(2) == 0 {
+            page.fill(0);
+        } else {
+            page[draws.index(64)] ^= 1 << draws.below(8);
+        }
+    });
+}
+
+fn draw_segment(files: &Directory, draws: &mut Draws) -> Option<String> {
+    let mut names = files.list().unwrap_or_default();
+    names.retain(|name| name.ends_with(".wal"));
+    (!names.is_empty()).then(|| names.swap_remove(draws.index(names.len())))
 }

@@ -1,6 +1,6 @@
 //! Draws follow-up faults, which strike the same node soon after a fault, for example during its recovery from a crash.
 
-use super::Nemesis;
+use super::{Draw, Nemesis};
 use crate::scenario::{Fault, FaultKind, Span};
 
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +35,9 @@ impl Nemesis {
                 | Fault::SetProps { .. }
                 | Fault::SetBucketProps { .. }
                 | Fault::SetType { .. }
+                | Fault::Reshare { .. }
+                | Fault::RestoreCluster { .. }
+                | Fault::After { .. }
         );
         let nodes = fault.nodes();
         let ([node], false) = (nodes.as_slice(), is_operator_action) else { return };
@@ -50,15 +53,20 @@ impl Nemesis {
         Some(downtime_ns + 1 + self.stream.below(300_000_000))
     }
 
-    /// Returns `None` if the node is not up, or if the budget does not allow the fault.
-    pub(super) fn draw_follow_up(&mut self, follow_up: FollowUp, up: &[u32], down: usize) -> Option<Fault> {
+    pub(super) fn draw_follow_up(
+        &mut self,
+        follow_up: FollowUp,
+        up: &[u32],
+        down: usize,
+    ) -> (FaultKind, Draw) {
         let (at, lasts) = (Span::default(), self.draw_duration());
-        let kind = KINDS[self.stream.index(KINDS.len())];
+        let kind = self.pick(&KINDS);
         let FollowUp { node, .. } = follow_up;
-        match kind {
-            _ if !up.contains(&node) => None,
-            FaultKind::Partition => Some(Fault::Partition { at, lasts, side: vec![node] }),
+        let fault = match kind {
+            _ if !up.contains(&node) => Err("the node was down"),
+            FaultKind::Partition => Ok(Fault::Partition { at, lasts, side: vec![node] }),
             kind => self.fault(kind, lasts, node, down),
-        }
+        };
+        (kind, fault)
     }
 }

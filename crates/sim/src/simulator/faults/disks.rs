@@ -1,0 +1,153 @@
+//! Injects the faults of one node's disk.
+
+use cartwheel_core::Key;
+
+use super::FaultEnd;
+use crate::scenario::{Counter, DiskDamage, Fault, Span};
+use crate::simulator::disk::Disk;
+use crate::simulator::disk_errors::ErrorRate;
+use crate::simulator::event_seeds::{DiskWork, Subject};
+use crate::simulator::fault_log::{Origin, Strike};
+use crate::simulator::{Event, Simulator};
+
+const COPY_INTERVAL_NS: u64 = 1_000_000_000;
+
+impl Simulator<'_> {
+    pub(super) fn inject_disk_fault(&mut self, origin: Origin, node: u32, fault: &Fault) -> Strike {
+        let (now, errors) = (self.now, &mut self.processes[node as usize].disk_errors);
+        let rate =
+            |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
+        match *fault {
+            Fault::ReadErrors { lasts, one_in, .. } => errors.reads = rate(lasts, one_in),
+            Fault::WriteErrors { lasts, one_in, .. } => errors.writes = rate(lasts, one_in),
+            Fault::SyncErrors { lasts, one_in, .. } => errors.syncs = rate(lasts, one_in),
+            Fault::DiskFull { lasts, .. } => {
+                errors.writes = rate(lasts, 1);
+                self.processes[node as usize].disk.log.set_full(true);
+                self.count(Counter::FullDisks);
+                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+            }
+            Fault::DiskStall { lasts, what, .. } => {
+                errors.stall(what, now.saturating_add(lasts.ns()).min(self.scenario.duration.ns()));
+                self.count(Counter::DiskStalls);
+            }
+            Fault::LyingSync { lasts, .. } => {
+                self.count(Counter::LyingSyncs);
+                self.processes[node as usize].disk.set_lying(true);
+                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+            }
+            Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
+            Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
+            Fault::StartCopy { lasts, back, starts, .. } => self.restore_disk(node, lasts, back, starts),
+            Fault::DamageDisk { lasts, what, .. } => self.damage_disk(node, lasts, what),
+            _ => unreachable!("{} is no fault of a disk", fault.name()),
+        }
+        // These faults strike only when an operation fails.
+        let waits =
+            matches!(fault, Fault::ReadErrors { .. } | Fault::WriteErrors { .. } | Fault::SyncErrors { .. });
+        if waits { Err("no operation of the disk failed in its time") } else { Ok(()) }
+    }
+
+    /// `lose` loses one record, and returns whether it existed.
+    pub(super) fn lose_records(
+        &mut self,
+        node: u32,
+        keys: &[u32],
+        lose: fn(&mut Disk, &Key) -> bool,
+        counter: Counter,
+    ) -> Strike {
+        let mut strike = Err("the node did not hold the key");
+        for key in keys {
+            let key = self.clients.keys()[*key as usize].clone();
+            if lose(&mut self.processes[node as usize].disk, &key) {
+                self.count(counter);
+                strike = Ok(());
+            }
+            self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, &key));
+        }
+        strike
+    }
+
+    pub(super) fn wipe_disk(&mut self, node: u32, lasts: Span) {
+        _ = self.crash(node, lasts);
+        self.processes[node as usize].wipe_disk();
+        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
+        self.count(Counter::DiskWipes);
+    }
+
+    fn restore_disk(&mut self, node: u32, lasts: Span, back: Span, starts: u32) {
+        _ = self.crash(node, lasts);
+        let process = &mut self.processes[node as usize];
+        let disk = process.copy_of(self.now.saturating_sub(back.ns())).map(|mut copy| {
+            copy.boots += u64::from(starts);
+            copy
+        });
+        let disk = disk.unwrap_or_else(|| process.new_disk());
+        self.replace_disk(node, disk);
+    }
+
+    /// `disk` is an old copy.
+    pub(in crate::simulator) fn replace_disk(&mut self, node: u32, disk: Disk) {
+        self.processes[node as usize].disk = disk;
+        self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
+        self.count(Counter::DiskRestores);
+    }
+
+    /// Restarts a node on an empty disk, because the node has found its disk to be an old copy.
+    pub(in crate::simulator) fn start_over(&mut self, node: u32, start: u32) {
+        let process = &mut self.processes[node as usize];
+        if process.starts != start || process.node.take().is_none() {
+            return;
+        }
+        process.wipe_disk();
+        self.finish_stop(node);
+        self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
+        self.note_loss(0);
+        self.count(Counter::Amnesias);
+        self.start(node);
+    }
+
+    /// Copies the disks of all running nodes, for faults that restore an old disk, and schedules the next copies.
+    pub(in crate::simulator) fn copy_disks(&mut self) {
+        let now = self.now;
+        for process in self.processes.iter_mut().filter(|process| process.node.is_some()) {
+            process.copies.push((now, process.disk.snapshot()));
+        }
+        if self.is_fault_phase() {
+            self.queue.push(now + COPY_INTERVAL_NS, Event::CopyDisks);
+        }
+    }
+
+    pub(super) fn free_disk_space(&mut self, node: u32) {
+        let process = &mut self.processes[node as usize];
+        process.disk.log.set_full(false);
+        if process.node.is_some() {
+            self.begin_sync(node);
+        }
+    }
+
+    fn damage_disk(&mut self, node: u32, lasts: Span, what: DiskDamage) {
+        if what == DiskDamage::PageBeforeRecovery {
+            // The power cut comes with the damage, so that nothing opens the journal between them.
+            return self.damage_with_power_cut(node, lasts);
+        }
+        _ = self.crash(node, lasts);
+        let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let loss = self.processes[node as usize].disk.damage(what, &mut draws);
+        self.count(Counter::DamagedDisks);
+        self.report_loss(node, &loss);
+    }
+
+    fn damage_with_power_cut(&mut self, node: u32, lasts: Span) {
+        let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let process = &mut self.processes[node as usize];
+        let was_running = process.node.take().is_some();
+        let loss = process.disk.damage(DiskDamage::PageBeforeRecovery, &mut draws);
+        self.count_loss(node, &loss, Counter::DamagedDisks);
+        if was_running {
+            self.count(Counter::Crashes);
+            self.finish_stop(node);
+        }
+        _ = self.keep_down(node, was_running, lasts);
+    }
+}

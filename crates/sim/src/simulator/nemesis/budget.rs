@@ -1,0 +1,160 @@
+//! Decides which faults a cluster must survive.
+
+use std::collections::BTreeSet;
+
+use cartwheel_core::Quorum;
+
+use crate::scenario::{ClusterSpec, Fault, Scenario, Span, Trigger};
+
+pub(super) const NO_LOSS_LEFT: &str =
+    "the fault budget allowed no further node to lose data (at most W - 1 may)";
+
+/// The faults that a cluster must survive with its N, R and W. Within this budget, every red verdict is a bug.
+///
+/// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is
+///   the lowest value of all buckets: if some keys have only one home, no node may lose data. Without anti-entropy,
+///   nodes do not find out what a disk has lost, so no node may lose data then either.
+/// - When the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
+/// - Crashes without a loss of the disk lose no data. But W nodes must be up for writes to succeed. At most `nodes - W`
+///   nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
+/// - A paused node counts as down for as long as the pause lasts, and a node in a crash loop for as long as the loop
+///   lasts. A rolling restart counts as one node that is down.
+/// - The power may fail everywhere, and an operator may stop all nodes. Faults that wait for an event may stop any node.
+/// - Full, stalled and failing disks are unlimited. They lose no data: the node reports the error, and acknowledges nothing.
+/// - All network faults and wrong clocks are unlimited.
+#[derive(Clone, Debug)]
+pub struct Budget {
+    lossy_nodes_max: usize,
+    down_max: usize,
+    lossy_nodes: BTreeSet<u32>,
+}
+
+impl Budget {
+    /// Returns the budget of a cluster in which all buckets have N homes.
+    pub fn new(cluster: &ClusterSpec) -> Self {
+        let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).unwrap_or(1);
+        Self {
+            lossy_nodes_max: if cluster.anti_entropy { usize::from(w) - 1 } else { 0 },
+            down_max: (cluster.nodes as usize).saturating_sub(usize::from(w)),
+            lossy_nodes: BTreeSet::new(),
+        }
+    }
+
+    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N.
+    pub fn of(scenario: &Scenario) -> Self {
+        let cluster = &scenario.cluster;
+        let homes_min = fewest_homes(scenario);
+        let w = match cluster.w.0 {
+            Quorum::Count(count) => Quorum::Count(count.min(homes_min)),
+            quorum => quorum,
+        };
+        let w = w.resolve(Quorum::Majority, homes_min).unwrap_or(1);
+        let of_cluster = Self::new(cluster);
+        let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
+        Self { lossy_nodes_max, ..of_cluster }
+    }
+
+    /// If the result is true, the budget counts `node` as a node that has lost data.
+    pub fn may_lose_data(&mut self, node: u32) -> bool {
+        let is_counted = self.lossy_nodes.contains(&node);
+        let is_allowed = self.lossy_nodes.len() + usize::from(!is_counted) <= self.lossy_nodes_max;
+        if is_allowed {
+            self.lossy_nodes.insert(node);
+        }
+        is_allowed
+    }
+
+    /// Checks whether `fault` loses little enough data. If so, the budget counts its nodes.
+    fn affords(&mut self, fault: &Fault) -> bool {
+        let nodes: BTreeSet<u32> = fault.parts().iter().flat_map(lossy_nodes).copied().collect();
+        if !matches!(fault, Fault::After { event: Trigger::Healed, .. }) {
+            return nodes.into_iter().all(|node| self.may_lose_data(node));
+        }
+        // Nobody knows in advance when this fault strikes. So it counts against all losses that do not wait for healing.
+        let is_allowed = nodes.len() <= self.lossy_nodes_max;
+        self.lossy_nodes.extend(nodes.into_iter().filter(|_| is_allowed));
+        is_allowed
+    }
+
+    pub fn may_go_down(&self, down: usize) -> bool {
+        down < self.down_max
+    }
+
+    /// Checks whether `fault` may strike while `down` nodes are down. If it can lose data, the budget counts its node.
+    pub(super) fn admit(&mut self, fault: &Fault, down: usize) -> Result<(), &'static str> {
+        if fault.downtime().is_some() && !self.may_go_down(down) {
+            return Err("the fault budget allowed no further node to be down (W must stay up)");
+        }
+        self.affords(fault).then_some(()).ok_or(NO_LOSS_LEFT)
+    }
+
+    /// Checks whether the cluster must survive the faults that `scenario` lists.
+    pub fn covers(mut self, scenario: &Scenario) -> bool {
+        self.lossy_nodes_max = self.lossy_nodes_max.min(Self::of(scenario).lossy_nodes_max);
+        let loses_little = scenario.fault.iter().all(|fault| self.affords(fault));
+        let downtimes: Vec<(Span, Span)> = scenario.fault.iter().filter_map(Fault::downtime).collect();
+        let down_at =
+            |when: Span| downtimes.iter().filter(|(from, until)| *from <= when && when < *until).count();
+        let (members, n) = (scenario.cluster.nodes, u32::from(scenario.cluster.n));
+        let count = |is_counted: fn(&Fault) -> bool| {
+            scenario.all_faults().filter(|fault| is_counted(fault)).count() as u32
+        };
+        let left = count(|fault| matches!(fault, Fault::Leave { .. } | Fault::Remove { .. }));
+        loses_little
+            && downtimes.iter().all(|(from, _)| down_at(*from) <= self.down_max)
+            && members + count(|fault| matches!(fault, Fault::Join { .. })) >= left + n
+    }
+}
+
+/// Returns the nodes that can lose data by `fault`. A rollback of all nodes names none: it is no loss that peers could make up for.
+pub(in crate::simulator) fn lossy_nodes(fault: &Fault) -> &[u32] {
+    match fault {
+        Fault::WipeDisk { node, .. }
+        | Fault::RestoreDisk { node, .. }
+        | Fault::StartCopy { node, .. }
+        | Fault::CopyBeside { node, .. }
+        | Fault::WipeKey { node, .. }
+        | Fault::CorruptRecord { node, .. }
+        | Fault::LyingSync { node, .. }
+        | Fault::DamageDisk { node, .. }
+        | Fault::Replace { node, .. }
+        | Fault::Remove { node, .. } => std::slice::from_ref(node),
+        Fault::RollBack { nodes, .. } | Fault::RestoreCluster { empty: nodes, .. } => nodes,
+        _ => &[],
+    }
+}
+
+pub(super) fn fewest_homes(scenario: &Scenario) -> u8 {
+    let set = scenario.all_faults().filter_map(|fault| match fault {
+        Fault::SetBucketProps { n_val, .. } => *n_val,
+        _ => None,
+    });
+    set.fold(scenario.cluster.n, u8::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fewer_than_w_nodes_may_lose_data() {
+        let scenario: crate::Scenario = r#"
+            name = "t"
+            about = "t"
+            duration = "1s"
+            settle = "1s"
+            cluster = { nodes = 5, n = 5, w = 3 }
+            workload.cart = { clients = 1, carts = 1, think = { fixed = { value = "1ms" } } }
+        "#
+        .parse()
+        .unwrap();
+        let mut budget = Budget::new(&scenario.cluster);
+        assert!(budget.may_lose_data(4) && budget.may_lose_data(2) && budget.may_lose_data(4));
+        assert!(!budget.may_lose_data(1), "W = 3 survives the loss of two nodes' data");
+        assert!(budget.may_go_down(1) && !budget.may_go_down(2));
+        let (at, lasts, one_in) = (Span::default(), Span::from_ms(500), 1);
+        let failing = |node| Fault::WriteErrors { at, lasts, node, one_in };
+        let all_fail = crate::Scenario { fault: (1..=5).map(failing).collect(), ..scenario.clone() };
+        assert!(Budget::new(&scenario.cluster).covers(&all_fail), "a disk that says no loses nothing");
+    }
+}

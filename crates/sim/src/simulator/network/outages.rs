@@ -1,0 +1,60 @@
+//! Records when links did not carry the messages of writes, so that a judge can tell which nodes could be reached.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::message::Message;
+
+use super::LinkFault;
+
+/// A message that takes longer than this has met a fault, even if the scenario lists none.
+const LATE_NS: u64 = 50_000_000;
+
+#[derive(Clone, Copy, Debug)]
+pub struct LinkOutage {
+    pub link: (u32, u32),
+    /// `None` stands for a single message that was lost or late.
+    pub fault: Option<LinkFault>,
+    pub from_ns: u64,
+    /// This is `u64::MAX` while the fault lasts.
+    pub until_ns: u64,
+}
+
+#[derive(Debug, Default)]
+pub struct LinkOutages {
+    ended: Vec<LinkOutage>,
+    lasting: BTreeMap<(u32, u32), Vec<LinkOutage>>,
+}
+
+impl LinkOutages {
+    pub fn begin(&mut self, now_ns: u64, link: (u32, u32), fault: LinkFault) {
+        let outage = LinkOutage { link, fault: Some(fault), from_ns: now_ns, until_ns: u64::MAX };
+        self.lasting.entry(link).or_default().push(outage);
+    }
+
+    pub fn end(&mut self, now_ns: u64, link: (u32, u32), fault: LinkFault) {
+        let Some(lasting) = self.lasting.get_mut(&link) else { return };
+        if let Some(at) = lasting.iter().position(|outage| outage.fault == Some(fault)) {
+            self.ended.push(LinkOutage { until_ns: now_ns, ..lasting.remove(at) });
+        }
+    }
+
+    pub fn end_all(&mut self, now_ns: u64) {
+        let lasting = std::mem::take(&mut self.lasting).into_values().flatten();
+        self.ended.extend(lasting.map(|outage| LinkOutage { until_ns: now_ns, ..outage }));
+    }
+
+    /// `takes_ns` is `None` if the message is lost by chance.
+    #[inline(always)]
+    pub fn on_message(&mut self, now_ns: u64, link: (u32, u32), message: &Message, takes_ns: Option<u64>) {
+        if takes_ns.is_none_or(|ns| ns > LATE_NS)
+            && matches!(message, Message::Replica(_) | Message::Forward(_))
+        {
+            let until_ns = now_ns.saturating_add(takes_ns.unwrap_or(0));
+            self.ended.push(LinkOutage { link, fault: None, from_ns: now_ns, until_ns });
+        }
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &LinkOutage> {
+        self.ended.iter().chain(self.lasting.values().flatten())
+    }
+}
