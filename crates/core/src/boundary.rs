@@ -12,7 +12,7 @@ use crate::key::Key;
 use crate::membership::{Bucket, Change, Contact, MemberStatus, MetadataValue, Plan, PlanError, Props};
 use crate::message::Message;
 use crate::ring::{Partition, Phase, RingVersion};
-use crate::storage::{StorageCompletion, StorageRequest};
+use crate::storage::{StorageCompletion, StorageRequest, Ticket};
 use crate::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings, Value};
 
 /// The list of `(now, node, input)` is the trace of a node. Its replay gives the same outputs, bit for bit.
@@ -90,7 +90,8 @@ pub struct ClientRequest {
     pub request: RequestId,
     pub key: Key,
     pub op: ClientOp,
-    /// `None`: [`Config::request_timeout`](crate::Config) applies.
+    /// `None`: [`Config::request_timeout`](crate::Config) applies. A request ends after ten minutes at the latest, unless
+    /// that setting is longer.
     pub timeout: Option<Duration>,
 }
 
@@ -446,4 +447,8 @@ pub enum Event {
     RecordMended { key: Key },
     /// The metadata that all nodes store for their drivers has changed.
     MetadataChanged,
+    /// The store hangs, and a put waits for the update with this ticket. If the store has not begun the update, the driver
+    /// should cancel it, and complete it at once with [`StorageError::Failed`](crate::storage::StorageError). Only then can
+    /// another node coordinate the put.
+    StoreStalled { ticket: Ticket },
 }

@@ -42,8 +42,8 @@ pub struct Config {
     pub request_timeout: Duration,
     /// The time after which another node replaces a replica that does not reply.
     pub replica_timeout: Duration,
-    /// The time that a coordinator has to accept a forwarded put. After that, the next coordinator is asked. If its store has
-    /// not applied the write after four times this time, it hands the put over to another node.
+    /// The time that a coordinator has to accept a forwarded put. After that, the next coordinator is asked. A store that
+    /// completes no update for four times this time counts as hung, and other nodes coordinate the puts.
     pub forward_timeout: Duration,
     /// The number of consecutive requests without a reply after which a peer is suspected.
     pub suspect_after: u32,
@@ -63,6 +63,9 @@ pub struct Config {
     /// nodes send. The same applies to their number ([`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX)). The node reports a
     /// key when its siblings exceed a quarter of a limit. `None`: neither their size nor their number is limited.
     pub siblings_bytes_max: Option<u64>,
+    /// The maximum [size](crate::datatype::DataType::size_bytes) of a data type. The node refuses changes that would make one
+    /// grow beyond it, but accepts everything that other nodes send. `None`: the size is not limited.
+    pub data_type_bytes_max: Option<u64>,
     /// The minimum size of a key's values, in bytes, for which this node accepts a digest as the reply of a home to a get.
     /// `None`: this node neither requests nor sends digests, like earlier releases.
     pub digest_reply_bytes_min: Option<u64>,
@@ -134,6 +137,7 @@ impl Config {
             hint_batch_max: 64,
             hint_bytes_max: 1 << 30,
             siblings_bytes_max: None,
+            data_type_bytes_max: Some(48 << 20),
             digest_reply_bytes_min: Some(512),
             anti_entropy_interval: Duration::from_secs(1),
             contact: Contact::default(),
@@ -209,6 +213,7 @@ impl Config {
             ("requests_max", self.requests_max > 0),
             ("hint_bytes_max", self.hint_bytes_max > 0),
             ("siblings_bytes_max", self.siblings_bytes_max != Some(0)),
+            ("data_type_bytes_max", self.data_type_bytes_max != Some(0)),
             ("storage_inflight_max", self.storage_inflight_max > 0),
         ];
         if let Some((name, _)) = positive.iter().find(|(_, holds)| !holds) {

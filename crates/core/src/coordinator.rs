@@ -5,6 +5,7 @@ mod digests;
 mod forward;
 mod get;
 mod listings;
+mod offers;
 mod put;
 pub mod quorum;
 mod recent_puts;
@@ -15,6 +16,7 @@ pub(crate) use conditional::ConditionalPut;
 pub(crate) use forward::ForwardedPuts;
 pub(crate) use get::{CheckedPut, GetCaller, Gets};
 pub(crate) use listings::{Listings, LocalScan};
+pub(crate) use offers::Offers;
 pub(crate) use put::{PutRequest, Puts, answer_caller};
 
 use crate::id::{CallId, NodeId, OpId};

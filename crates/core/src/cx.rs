@@ -2,6 +2,8 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng};
@@ -13,13 +15,15 @@ use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId, StoreId};
 use crate::key::Key;
-use crate::membership::{Cluster, ClusterDigest, EffectiveProps, Liveness, StoreMark, StoreMarks};
+use crate::membership::{
+    Cluster, ClusterDigest, EffectiveProps, Liveness, MemberStatus, StoreMark, StoreMarks,
+};
 use crate::message::{Message, ReplicaMessage};
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
 use crate::replica::{HintTotals, ReplicaServer, Update};
-use crate::ring::{Partition, Placement, PreferenceList};
-use crate::storage::{StorageOp, StorageRequest};
+use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
+use crate::storage::{StorageOp, StorageRequest, Ticket};
 use crate::time::{Instant, Now, WallTime};
 use crate::version::{Actor, Policy, Siblings};
 
@@ -27,6 +31,8 @@ use crate::version::{Actor, Policy, Siblings};
 pub(crate) const WAITING_VALUE_BYTES_MAX: u64 = 128 << 20;
 /// While the values that wait for the store have this many bytes, the node also refuses puts that no other node takes.
 const PUT_VALUE_BYTES_MAX: u64 = 4 * WAITING_VALUE_BYTES_MAX;
+/// The longest time that a request may ask for. Its client may be gone long before, and the node does not notice that.
+const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub(crate) struct Env {
@@ -35,6 +41,8 @@ pub(crate) struct Env {
     pub deadlines: Deadlines,
     pub peer_requests: PeerRequests,
     pub pending_storage: PendingStorage,
+    /// The forwarded puts that this node has begun and not answered, each with the node that waits for it.
+    pub waiting_forwarders: BTreeSet<(NodeId, OpId)>,
     pub liveness: Liveness,
     pub hint_totals: HintTotals,
     pub cluster: Arc<Cluster>,
@@ -89,6 +97,7 @@ impl Env {
             deadlines: Deadlines::default(),
             peer_requests: PeerRequests::default(),
             pending_storage: PendingStorage::default(),
+            waiting_forwarders: BTreeSet::new(),
             liveness,
             hint_totals,
             cluster_digest: cluster.digest(),
@@ -206,6 +215,11 @@ impl Cx<'_> {
         self.now.monotonic
     }
 
+    /// Returns the time at which a request with this timeout ends.
+    pub fn expiry(&self, timeout: Duration) -> Instant {
+        self.time() + timeout.min(REQUEST_TIMEOUT_MAX.max(self.env.config.request_timeout))
+    }
+
     pub fn has(&self, flaw: Flaw) -> bool {
         self.env.config.flaw == Some(flaw)
     }
@@ -243,7 +257,33 @@ impl Cx<'_> {
     }
 
     pub fn preference_list(&self, key: &Key, n: u8) -> PreferenceList {
-        self.env.cluster.ring.preference_list(key.token(), n)
+        self.with_spare_fallbacks(self.env.cluster.ring.preference_list(key.token(), n), key)
+    }
+
+    /// Adds available members to `list` if it has too few fallbacks to replace all homes. The list of the ring is limited, and
+    /// contains only nodes that are a home of something.
+    fn with_spare_fallbacks(&self, list: PreferenceList, key: &Key) -> PreferenceList {
+        let (members, homes) = (&self.env.cluster.members, list.homes().len());
+        let is_available = |node: &NodeId| !self.env.is_unavailable(*node);
+        if members.len() <= list.nodes().len()
+            || list.fallbacks().iter().copied().filter(is_available).nth(homes).is_some()
+        {
+            return list;
+        }
+        let others = self.env.cluster.active().filter(|node| !list.nodes().contains(node));
+        let mut spares: Vec<NodeId> =
+            others.filter(|node| is_available(node) && self.may_be_fallback(*node)).collect();
+        // Puts and gets of one key try the same nodes first, and other keys try others.
+        let first = key.token().0.checked_rem(spares.len() as u64).unwrap_or(0);
+        spares.rotate_left(first as usize);
+        spares.truncate(PREFERENCE_LIST_MAX);
+        list.with_fallbacks(&spares)
+    }
+
+    /// Returns whether `node` may store writes of keys in whose preference list it is not. A leaving member must not, because
+    /// it could never finish.
+    pub fn may_be_fallback(&self, node: NodeId) -> bool {
+        self.env.cluster.status(node) == Some(MemberStatus::Member) && !self.has(Flaw::FallbacksEndWithList)
     }
 
     pub fn read_homes(&self, key: &Key, n: u8) -> &[NodeId] {
@@ -252,7 +292,8 @@ impl Cx<'_> {
     }
 
     pub fn placement(&self, key: &Key, n: u8) -> Placement {
-        self.env.cluster.ring.placement(key.token(), n)
+        let Placement { list, joint } = self.env.cluster.ring.placement(key.token(), n);
+        Placement { list: self.with_spare_fallbacks(list, key), joint }
     }
 
     /// Returns whether this node is a home of `key`, now or after the current ring change.
@@ -327,6 +368,9 @@ impl Cx<'_> {
 
     #[inline(always)]
     pub fn storage(&mut self, op: StorageOp, waiter: Waiter) {
+        if self.env.pending_storage.busy_since().is_none() {
+            self.env.pending_storage.record_progress(self.now.monotonic);
+        }
         let update = match &op {
             StorageOp::Apply { key, update } => {
                 Some(WaitingUpdate { key: key.clone(), value_bytes: update.value_bytes() })
@@ -339,6 +383,11 @@ impl Cx<'_> {
 
     pub fn apply(&mut self, key: Key, update: Update, waiter: Waiter) {
         self.storage(StorageOp::Apply { key, update }, waiter);
+    }
+
+    /// Returns the ticket of the latest storage request.
+    pub fn last_ticket(&self) -> Ticket {
+        self.env.pending_storage.last_ticket()
     }
 
     /// Merges a state that another node has sent into the store. The record gets a hint for `hint_home`, if there is one.
@@ -355,6 +404,12 @@ impl Cx<'_> {
     /// client waits for it, and the writes that wait for it would use up the memory.
     pub fn storage_has_room_for_values(&self) -> bool {
         self.storage_has_room() && self.env.pending_storage.value_bytes() < WAITING_VALUE_BYTES_MAX
+    }
+
+    /// Returns whether the store hangs. One that is only slow does not, because puts would then wander from node to node.
+    pub fn storage_is_stalled(&self) -> bool {
+        let stall_time = 4 * self.env.config.forward_timeout;
+        self.env.pending_storage.busy_since().is_some_and(|since| self.time().since(since) >= stall_time)
     }
 
     /// Returns whether this node must refuse even the puts that no other node coordinates.

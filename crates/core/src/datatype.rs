@@ -26,6 +26,7 @@ mod merged_value;
 mod op;
 mod register;
 mod set;
+mod size;
 #[cfg(test)]
 mod tests;
 
@@ -287,6 +288,8 @@ impl OpRun<'_> {
             }
             (FieldValue::Register(register), FieldOp::Register(value)) => {
                 register.assign(self.dot, value.clone());
+                // The client may have read values that have not arrived here. They must not win when they do.
+                self.defer(RemovalTarget::Field);
             }
             (FieldValue::Map(map), FieldOp::Map(op)) => self.change_map(map, op)?,
             (FieldValue::Set(set), FieldOp::Set(op)) => self.change_set(set, op)?,

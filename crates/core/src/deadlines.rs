@@ -28,6 +28,8 @@ pub(crate) enum Timer {
     CoveragePage(OpId),
     /// The time that a node has to send its state to a get, before another node is asked.
     GetState(OpId),
+    /// The time limit of a put that another node has offered under this ticket.
+    Offer(OpId),
 }
 
 const FEW_MAX: usize = 16;

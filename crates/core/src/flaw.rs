@@ -92,6 +92,20 @@ flaws! {
         /// executes the write. If the first forward then arrives late, it counts as newer than later writes, and undoes
         /// them.
         LateForwardIsNew = "late-forward-is-new",
+        /// A node executes a forwarded put without asking whether the forwarder has given it to another node since.
+        ForwardWithoutHandshake = "forward-without-handshake",
+        /// A coordinator whose disk hangs gives the put to another node, although its own store will still apply it.
+        HungDiskPassesPutOn = "hung-disk-passes-put-on",
+        /// Only the first nodes of the ring can replace a home, so a write fails if all of them are unreachable.
+        FallbacksEndWithList = "fallbacks-end-with-list",
+        /// A put waits for the homes of the ring with which it began, however long that takes, and whoever joins it.
+        PutKeepsOldRing = "put-keeps-old-ring",
+        /// Pruning removes the actors with the lowest counters, which are the newest ones.
+        PruneNewestActor = "prune-newest-actor",
+        /// An assignment of a register replaces only the values that its coordinator holds, whatever its client had read.
+        AssignmentIgnoresContext = "assignment-ignores-context",
+        /// A data type grows until its concurrent versions no longer fit into one record.
+        DataTypeWithoutLimit = "data-type-without-limit",
         /// No node stores a hint for a home that does not reply but is not suspected yet (CASSANDRA-2034).
         HintsForSuspectsOnly = "hints-for-suspects-only",
         /// A read repairs other homes only if the coordinator's own copy is up to date (weaviate/weaviate#3762).

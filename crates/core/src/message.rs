@@ -10,7 +10,7 @@ use crate::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::replica::WriteContent;
 use crate::ring::Partition;
 use crate::storage::StorageError;
-use crate::version::{Context, Digest, Siblings};
+use crate::version::{Context, Digest, Dot, Siblings};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -114,7 +114,7 @@ pub enum ReplicaError {
 /// copies the forwarder's `op` to its replies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ForwardMessage {
-    /// The sender asks the receiver to coordinate a put.
+    /// The sender asks the receiver to coordinate a put at once. Only earlier releases send this.
     Request {
         op: OpId,
         /// The client's request keeps this ID, however often the put is forwarded.
@@ -127,10 +127,33 @@ pub enum ForwardMessage {
         needs: Needs,
         time_left: Duration,
     },
-    /// The sender has begun to coordinate the put.
+    /// The sender coordinates the put, and has no result yet.
     Accepted { op: OpId },
     /// The put has succeeded or failed.
     Reply { op: OpId, result: Result<Answer, ClientError> },
+    /// The sender asks whether the receiver is ready to coordinate a put. The fields are those of `Request`, and earlier
+    /// releases take the message for one.
+    Offer {
+        op: OpId,
+        request: RequestId,
+        key: Key,
+        context: Context,
+        value: WriteContent,
+        needs: Needs,
+        time_left: Duration,
+    },
+    /// The sender executes the offered put when it gets `ticket` back, and not before.
+    Ready { op: OpId, ticket: OpId },
+    /// The sender does not take the offer.
+    Declined { op: OpId, error: ClientError },
+    /// The receiver, and no other node, must execute the put. The sender repeats this until it has a result. The receiver then
+    /// replies with `Accepted`, `Reply` or `Ended`. It remembers finished puts by `request` and `key`.
+    Proceed { op: OpId, ticket: OpId, request: RequestId, key: Key },
+    /// The sender will never use this ticket.
+    Withdraw { op: OpId, ticket: OpId },
+    /// The sender does not work on the put, and has no result for it. It may have executed the put, and then it may remember
+    /// the dot.
+    Ended { op: OpId, dot: Option<Dot> },
 }
 
 /// A message between two homes of a partition. The node that leads the exchange sets `op`, and the other copies it to

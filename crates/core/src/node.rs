@@ -2,6 +2,7 @@
 
 mod coverage;
 mod dispatch;
+mod forwards;
 mod storage;
 
 use alloc::vec::Vec;
@@ -10,7 +11,7 @@ use crate::anti_entropy::Exchanges;
 use crate::background::BackgroundStatus;
 use crate::boundary::{ClientRequest, Input, Outbox};
 use crate::config::{Boot, Config};
-use crate::coordinator::{ForwardedPuts, Gets, Listings, Puts};
+use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
@@ -43,6 +44,7 @@ struct Machines {
     gets: Gets,
     puts: Puts,
     forwards: ForwardedPuts,
+    offers: Offers,
     hints: HintDelivery,
     exchanges: Exchanges,
     handoff: Handoff,
@@ -78,6 +80,7 @@ impl Node {
             gets: Gets::default(),
             puts: Puts::default(),
             forwards: ForwardedPuts::default(),
+            offers: Offers::default(),
             hints: HintDelivery::default(),
             exchanges: Exchanges::default(),
             handoff: Handoff::default(),

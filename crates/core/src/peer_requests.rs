@@ -9,6 +9,7 @@ use crate::id::{NodeId, OpId};
 pub(crate) enum Requester {
     Gets,
     Puts,
+    Forwards,
     /// The delivery of hints to this home.
     Hints(NodeId),
     Exchanges,
@@ -25,11 +26,11 @@ impl PeerRequests {
     }
 
     /// Returns the state machine that waits for a reply to the request `op`. `None`: the request is over, or nothing
-    /// depends on the reply. Gets and puts send a request to several nodes, and [end](Self::end) it themselves. The
+    /// depends on the reply. Gets, puts and forwards send a request to several nodes, and [end](Self::end) it themselves. The
     /// others send each request to one node, so the first reply ends it.
     pub fn on_reply(&mut self, op: OpId) -> Option<Requester> {
         let requester = *self.0.get(&op)?;
-        if !matches!(requester, Requester::Gets | Requester::Puts) {
+        if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards) {
             self.end(op);
         }
         Some(requester)

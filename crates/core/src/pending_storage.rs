@@ -9,6 +9,7 @@ use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::ring::Partition;
 use crate::storage::Ticket;
+use crate::time::Instant;
 use crate::version::Digest;
 
 /// The operation that waits for a storage request.
@@ -80,6 +81,10 @@ pub(crate) struct PendingStorage {
     value_bytes: u64,
     /// Updates that are applied but not yet synced, ordered by ticket.
     unsynced: VecDeque<(Ticket, UnsyncedUpdate)>,
+    /// The number of updates in `waiting`.
+    updates_waiting: usize,
+    /// The last time at which the store applied or synced an update, or had none to work on.
+    progress_at: Instant,
 }
 
 /// An update that the store has not applied yet.
@@ -107,6 +112,7 @@ impl PendingStorage {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
         self.value_bytes += update.as_ref().map_or(0, |update| update.value_bytes);
+        self.updates_waiting += usize::from(update.is_some());
         self.waiting.push_back((ticket, waiter, update));
         ticket
     }
@@ -126,6 +132,7 @@ impl PendingStorage {
         let at = self.waiting.binary_search_by_key(&ticket, |(waiting, ..)| *waiting).ok()?;
         let (_, waiter, update) = self.waiting.remove(at)?;
         self.value_bytes -= update.as_ref().map_or(0, |update| update.value_bytes);
+        self.updates_waiting -= usize::from(update.is_some());
         Some((waiter, update.map(|update| update.key)))
     }
 
@@ -153,6 +160,19 @@ impl PendingStorage {
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
         self.waiting.iter().filter_map(|(_, _, update)| update.as_ref().map(|update| &update.key))
+    }
+
+    pub fn last_ticket(&self) -> Ticket {
+        Ticket(self.last_ticket)
+    }
+
+    pub fn record_progress(&mut self, now: Instant) {
+        self.progress_at = now;
+    }
+
+    /// Returns the time since which the store has neither applied nor synced an update. `None`: it has none to work on.
+    pub fn busy_since(&self) -> Option<Instant> {
+        (self.updates_waiting > 0 || !self.unsynced.is_empty()).then_some(self.progress_at)
     }
 
     pub fn in_flight(&self) -> usize {

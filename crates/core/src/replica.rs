@@ -16,11 +16,12 @@ pub(crate) mod test_node;
 
 pub use crate::former_names::{AfterLastHint, Refused, Settled, Written};
 pub(crate) use handoff::Handoff;
-pub(crate) use hint_delivery::HintDelivery;
+pub(crate) use hint_delivery::{HintDelivery, transfer_time};
 pub use hint_totals::HintTotal;
 pub(crate) use hint_totals::HintTotals;
 pub use reap::REAP_BATCH_MAX;
 pub(crate) use reap::Reaper;
+pub(crate) use record::identity;
 pub use record::{Change, LastHintAction, Record, Update, UpdateError, Write, WriteContent};
 pub(crate) use record_repair::RecordRebuilder;
 pub(crate) use serve::ReplicaServer;

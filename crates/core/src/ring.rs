@@ -27,7 +27,7 @@ pub use transition::{Phase, Placement, RingEpoch, RingVersion};
 use self::layout::Layout;
 use crate::id::NodeId;
 
-/// The maximum length of a preference list. A put fails if none of these nodes accepts it.
+/// The maximum length of a preference list of the ring. If too few of these nodes are available, requests use other members.
 pub const PREFERENCE_LIST_MAX: usize = 32;
 /// The maximum number of homes of all partitions together. If N times the number of partitions exceeds it, the ring
 /// contains fewer homes per partition. The other homes are then those of the partitions that follow.

@@ -13,6 +13,6 @@ mod vector;
 
 pub use context::Context;
 pub use dot::{Actor, Dot};
-pub(crate) use prune::pruned;
+pub(crate) use prune::{pruned, pruned_by_counter};
 pub use siblings::{Digest, Policy, SIBLINGS_MAX, Siblings, Value, Version};
 pub use vector::VersionVector;

@@ -10,7 +10,7 @@ use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::Props;
 use cartwheel_core::version::{Context, Policy, Value};
-use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, ReadOptions};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::Inspector;
@@ -127,6 +127,27 @@ impl ClientApi {
         let result = result.map(without_copies).map(|answer| with_merged_data_types(answer, request));
         running.finish(&result);
         result
+    }
+
+    /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes
+    /// do not have the key. Unless the client insists on a quorum, one copy is enough then.
+    pub async fn read_for_delete(
+        &self,
+        request: RequestId,
+        key: &Key,
+        read: ClientOp,
+        timeout: Option<Duration>,
+    ) -> Result<Answer, ClientError> {
+        let result = self.execute(request, key, read.clone(), timeout).await;
+        let (Err(ClientError::QuorumUnmet { got: 1.., .. }), ClientOp::Get(options)) = (&result, read) else {
+            return result;
+        };
+        if options.r != Quorum::Default {
+            return result;
+        }
+        // One home without the key does not prove that there is nothing to delete.
+        let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..options };
+        self.execute(request, key, ClientOp::Get(options), timeout).await.or(result)
     }
 
     /// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed

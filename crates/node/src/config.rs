@@ -65,6 +65,7 @@ pub struct ConfigFile {
     pub reap_after_ms: Option<u64>,
     pub hint_bytes_max: Option<u64>,
     pub siblings_bytes_max: Option<u64>,
+    pub data_type_bytes_max: Option<u64>,
     pub background_latency_target_ms: Option<u64>,
     pub background_window_ms: Option<u64>,
     pub background_rate_min: Option<u32>,
@@ -225,6 +226,7 @@ impl Settings {
             reap_after_ms: ms_or_off(core.reap_after),
             hint_bytes_max: Some(core.hint_bytes_max),
             siblings_bytes_max: core.siblings_bytes_max,
+            data_type_bytes_max: core.data_type_bytes_max,
             background_latency_target_ms: ms_or_off(core.background_latency_target),
             background_window_ms: ms(core.background_window),
             background_rate_min: Some(core.background_rate_min),
@@ -287,7 +289,7 @@ impl ConfigFile {
     }
 
     /// Returns twice the maximum size of a value, but within fixed limits. The
-    /// lower limit is the result for the default of `body_bytes_max`. The upper limit exists because three nodes that
+    /// lower limit is the result for the default of `body_bytes_max`. The upper limit exists because nodes that
     /// cannot reach each other may each accept this much, and all of it must later fit into one record.
     fn siblings_bytes_default(&self) -> u64 {
         const MIN: u64 = 16 << 20;
@@ -337,6 +339,7 @@ impl ConfigFile {
         core.handoff_batch_max = self.handoff_batch_max.unwrap_or(core.handoff_batch_max);
         core.hint_bytes_max = self.hint_bytes_max.unwrap_or(core.hint_bytes_max);
         core.siblings_bytes_max = Some(self.siblings_bytes_max.unwrap_or(self.siblings_bytes_default()));
+        core.data_type_bytes_max = self.data_type_bytes_max.or(core.data_type_bytes_max);
         core.past_entries_max = self.past_entries_max.unwrap_or(core.past_entries_max);
         core.suspect_after = self.suspect_after.unwrap_or(core.suspect_after);
         core.requests_max = self.requests_max.unwrap_or(core.requests_max);

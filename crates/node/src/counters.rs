@@ -99,7 +99,10 @@ impl Counters {
             Event::BackgroundRecovered => &mut self.background_recoveries,
             Event::LastWriteWins { .. } => &mut self.last_write_wins_buckets,
             Event::SiblingRefused { .. } => &mut self.siblings_refused,
-            Event::MetadataChanged | Event::OldCopy { .. } | Event::SiblingsLarge { .. } => return,
+            Event::MetadataChanged
+            | Event::StoreStalled { .. }
+            | Event::OldCopy { .. }
+            | Event::SiblingsLarge { .. } => return,
         };
         *counter += 1;
     }

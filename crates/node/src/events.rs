@@ -79,6 +79,11 @@ impl EventLog {
                     tracing::error!(operations, "the store refused or failed; other nodes are asked instead");
                 }
             }
+            Event::StoreStalled { .. } => {
+                if let Some(operations) = self.failures.count(Instant::now()) {
+                    tracing::error!(operations, "the disk hangs; other nodes coordinate the puts instead");
+                }
+            }
             Event::OldCopy { seen, number } => {
                 tracing::error!(
                     seen,

@@ -259,7 +259,11 @@ impl ClientApi {
         let context = match delete.context() {
             Some(context) => context.clone(),
             None => {
-                let read = self.execute(id, &delete.key, delete.read_op(), delete.timeout).await;
+                let (key, read, timeout) = (&delete.key, delete.read_op(), delete.timeout);
+                let read = match delete.is_conditional() {
+                    true => self.execute(id, key, read, timeout).await,
+                    false => self.read_for_delete(id, key, read, timeout).await,
+                };
                 delete.context_from_read(id, &read)?
             }
         };

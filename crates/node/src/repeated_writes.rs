@@ -1,8 +1,7 @@
 //! Hides the copies of a write that was done twice.
 //!
-//! If a node does not answer, the client repeats a write at another node under the same request id, and a node forwards a
-//! write to the next coordinator. If the first coordinator has executed the write after all, two equal siblings remain. A
-//! client gets only one of them, with a context that covers both.
+//! If a node does not answer, the client repeats a write at another node under the same request id. If the first node has
+//! executed the write after all, two equal siblings remain. A client gets only one of them, with a context that covers both.
 
 use std::collections::BTreeMap;
 

@@ -296,6 +296,7 @@ impl Server {
             Event::Suspected { node } => self.reconnect(*node),
             Event::Alive { node } => self.peers.retry_now(*node),
             Event::MemberChanged { node, status } => self.peers.on_status(*node, *status),
+            Event::StoreStalled { ticket } => self.store.cancel(*ticket),
             Event::MetadataChanged => self.security.publish(self.node.status().cluster()),
             _ => {}
         }

@@ -181,6 +181,9 @@ pub struct ClusterSpec {
     /// The maximum size of the siblings of one key, in bytes of values. Nodes refuse writes that would exceed it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub siblings_bytes_max: Option<u64>,
+    /// The maximum size of a data type, in bytes. Nodes refuse changes that would make one grow beyond it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_type_bytes_max: Option<u64>,
     /// The minimum size of a key's values, in bytes, for which a digest suffices as the reply of a home to a get.
     #[serde(default = "count::<4_096>")]
     pub digest_reply_bytes_min: u32,

@@ -42,7 +42,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Outbox, Output};
 
 use self::calls::Call;
@@ -112,6 +112,7 @@ pub(crate) enum Event {
     Deliver { from: u32, to: u32, message: Message },
     Storage { node: u32, start: u32, request: StorageRequest },
     Synced { node: u32, start: u32 },
+    CancelUpdate { node: u32, start: u32, ticket: Ticket },
     Timer { node: u32, start: u32 },
     Request { node: u32, request: Box<ClientRequest> },
     Response { call: CallId, result: Option<Result<Answer, ClientError>> },
@@ -300,6 +301,7 @@ impl<'a> Simulator<'a> {
             }
             Event::Storage { node, start, request } => self.on_storage(node, start, request),
             Event::Synced { node, start } => self.on_synced(node, start),
+            Event::CancelUpdate { node, start, ticket } => self.cancel_update(node, start, ticket),
             Event::Timer { node, start } => self.on_timer(node, start),
             Event::Request { node, request } => self.on_request(node, *request),
             Event::Response { call, result } => self.on_response(call, result),
@@ -421,6 +423,12 @@ impl<'a> Simulator<'a> {
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
                 Output::Contact { .. } => {}
+                &mut Output::Event(CoreEvent::StoreStalled { ticket }) => {
+                    self.schedule(
+                        0,
+                        Event::CancelUpdate { node, start: self.processes[node as usize].starts, ticket },
+                    );
+                }
                 Output::Event(event) => {
                     self.observe_membership(node, event);
                     self.count_event(event);

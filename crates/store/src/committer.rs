@@ -16,6 +16,7 @@ use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 
 use self::batch::Batch;
+use crate::cancellations::Cancellations;
 use crate::database::EngineError;
 use crate::disk_space::AllowedUpdates;
 use crate::engine::Engine;
@@ -42,6 +43,7 @@ impl QueuedUpdate {
 pub struct Committer {
     engine: Arc<Engine>,
     completions: Completions,
+    pub cancellations: Arc<Cancellations>,
     /// The last commit, if its sync is still due.
     unsynced: Option<UnsyncedCommit>,
     /// Updates that were taken from the queue, and are in no batch yet.
@@ -58,7 +60,7 @@ struct UnsyncedCommit {
 
 impl Committer {
     pub fn new(engine: Arc<Engine>, completions: Completions) -> Self {
-        Self { engine, completions, unsynced: None, pending: VecDeque::new() }
+        Self { engine, completions, cancellations: Arc::default(), unsynced: None, pending: VecDeque::new() }
     }
 
     pub fn has_pending(&self) -> bool {
@@ -71,7 +73,8 @@ impl Committer {
         assert!(self.unsynced.is_none(), "a batch is synced before the next one is read");
         self.pending.extend(received);
         if self.engine.is_fenced() {
-            let updates = Vec::from(std::mem::take(&mut self.pending));
+            let mut updates = Vec::from(std::mem::take(&mut self.pending));
+            updates.retain(|queued| self.cancellations.take(queued.ticket));
             return self.refuse(&updates);
         }
         let engine = Arc::clone(&self.engine);
@@ -125,6 +128,9 @@ impl Committer {
             let Some(queued) = self.pending.pop_front_if(|next| has_room || batch.contains(&next.key)) else {
                 break;
             };
+            if !self.cancellations.take(queued.ticket) {
+                continue;
+            }
             bytes += queued.update.value_bytes();
             applied.push(queued.apply(batch));
             updates.push(queued);

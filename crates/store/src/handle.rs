@@ -8,6 +8,7 @@ use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, Storag
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::BootFile;
+use crate::cancellations::Cancellations;
 use crate::committer::{Committer, QueuedUpdate};
 use crate::engine::{Engine, PartitionStats, TreeBuilder};
 use crate::error::CloseError;
@@ -30,6 +31,7 @@ pub struct StoreHandle {
     /// the queues were closed.
     wake: Option<Box<dyn Fn() + Send + Sync>>,
     completions: Completions,
+    cancellations: Arc<Cancellations>,
     engine: Arc<Engine>,
     boot: BootFile,
 }
@@ -116,6 +118,7 @@ impl StoreHandle {
         let (listings, to_list) = mpsc::channel();
         let (saves, to_save) = mpsc::channel();
         let committer = Committer::new(Arc::clone(&engine), Arc::clone(&completions));
+        let cancellations = Arc::clone(&committer.cancellations);
         let states = [
             ("store-commit", Job::Commit(committer, to_apply)),
             ("store-read", Job::Read(to_read)),
@@ -129,7 +132,7 @@ impl StoreHandle {
         });
         let queues = Some(Queues { updates, reads, scans, listings, saves });
         let (threads, stepped) = (Vec::new(), Vec::new());
-        (Self { queues, threads, stepped, wake: None, completions, engine, boot }, states)
+        (Self { queues, threads, stepped, wake: None, completions, cancellations, engine, boot }, states)
     }
 
     /// Returns the completion of `request` if it reads a cached record. The request then need not be submitted.
@@ -168,13 +171,21 @@ impl StoreHandle {
         if !updates.is_empty()
             && let Err(SendError(updates)) = queues.updates.send(updates)
         {
-            failed.extend(updates.iter().map(|update| failed_update(update.ticket)));
+            let tickets = updates.iter().map(|update| update.ticket);
+            failed.extend(tickets.filter(|ticket| self.cancellations.take(*ticket)).map(failed_update));
         }
         if !failed.is_empty() {
             (self.completions)(failed);
         }
         if let Some(wake) = &self.wake {
             wake();
+        }
+    }
+
+    /// Lets a submitted update fail at once, unless the committer has taken it already. This works while the disk hangs.
+    pub fn cancel(&self, ticket: Ticket) {
+        if self.cancellations.cancel(ticket) {
+            (self.completions)(vec![failed_update(ticket)]);
         }
     }
 

@@ -30,6 +30,7 @@
 
 mod backup;
 mod boot;
+mod cancellations;
 mod cluster_file;
 mod committer;
 mod database;

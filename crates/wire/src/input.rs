@@ -93,7 +93,7 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
         Message::Replica(
             ReplicaMessage::ReadReply { result: Ok(siblings), .. } | ReplicaMessage::Write { siblings, .. },
         ) => (None, siblings.versions()),
-        Message::Forward(ForwardMessage::Request { value: WriteContent::Value(value), .. }) => {
+        Message::Forward(ForwardMessage::Offer { value: WriteContent::Value(value), .. }) => {
             (Some(value), &[][..])
         }
         _ => (None, &[][..]),

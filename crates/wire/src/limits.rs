@@ -1,12 +1,14 @@
 //! All limits apply both when writing and when reading, so that nothing is stored that could not be read again.
 
-/// Peer frames do not need a larger limit.
-pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
+/// A message must hold the merged state of a key. Coordinators that do not know of each other can each accept as much as the limits
+/// for clients allow, and this is ten times the default of the highest one.
+pub const MESSAGE_BYTES_MAX: usize = 512 << 20;
 
 /// A record is smaller than a message, so that every stored state fits into a message.
 pub const RECORD_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
-pub const CONTEXT_BYTES_MAX: usize = 256 << 10;
+/// The context of a data type has some 40 bytes for each actor that has ever changed it.
+pub const CONTEXT_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum total size of the bucket type, the bucket and the key, in bytes. With escapes, and after the home of a hint,
 /// every such key fits into the longest key of the storage engine (65,535 bytes).
@@ -23,11 +25,11 @@ pub const DISK_KEY_BYTES_MAX: usize = 65_535;
 /// other must fit into one record. Otherwise these records could never be merged.
 pub const SIBLINGS_MAX: usize = 16 * cartwheel_core::version::SIBLINGS_MAX;
 
-/// The maximum number of actors in a causal past.
-pub const VECTOR_ENTRIES_MAX: usize = 4_096;
+/// The maximum number of actors in a causal past, or in the clock of a data type. A clock gains at most one for each start of a home.
+pub const VECTOR_ENTRIES_MAX: usize = 1 << 21;
 
-/// The maximum number of elements in a set, and of fields in a map.
-pub const ELEMENTS_MAX: usize = 1 << 20;
+/// The maximum number of elements in a set, and of fields in a map. The limit of a record in bytes comes first.
+pub const ELEMENTS_MAX: usize = 1 << 25;
 
 /// The maximum number of recent requests that one actor remembers for a counter.
 pub const RECENT_REQUESTS_MAX: usize = 2 * cartwheel_core::datatype::REQUESTS_MAX;

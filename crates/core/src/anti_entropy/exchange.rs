@@ -52,6 +52,8 @@ const REPAIR_BYTES: u64 = 4 << 20;
 /// The number of keys that the lists of both nodes should contain together. The first list of an exchange shows how many
 /// leaves that takes. A store refuses to list more than 65,536 keys at once, and then the exchange could never end.
 const KEYS_PER_LIST: usize = 1_024;
+/// The time for a repair doubles at most this often: up to ten minutes with the default timeout.
+const DOUBLINGS_MAX: u32 = 7;
 
 /// The exchanges that this node leads. It runs one at a time.
 #[derive(Debug, Default)]
@@ -61,6 +63,9 @@ pub(crate) struct Exchanges {
     timer: Option<Instant>,
     /// The number of keys that were repaired together the last time, and the size of their values.
     last_repair: (usize, u64),
+    /// The number of exchanges in a row whose repair of this partition with this peer got nowhere in time. The records may be large
+    /// and the link slow, so each of them doubles the time for the next.
+    slow_repairs: BTreeMap<(Partition, NodeId), u32>,
     /// The number of differing keys that the exchanges have found since the start.
     pub keys_repaired: u64,
 }
@@ -88,6 +93,8 @@ struct Exchange {
     /// The next step and its number of items, if it has to wait for the background budget.
     throttled: Option<(Step, usize)>,
     last_step: Option<LastStep>,
+    /// The number of further timeouts that the present step may take.
+    extensions: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -153,7 +160,19 @@ impl Exchanges {
         if let Some((step, batch)) = self.running.as_mut().and_then(|exchange| exchange.throttled.take()) {
             return self.run_step(cx, step, batch);
         }
-        if self.stop(cx).is_some() {
+        if let Some(exchange) = &mut self.running
+            && exchange.extensions > 0
+            && !cx.env.is_unavailable(exchange.peer)
+        {
+            exchange.extensions -= 1;
+            return self.await_peer(cx);
+        }
+        if let Some(Exchange { partition, peer, repairs, .. }) = self.stop(cx) {
+            let unfinished = repairs.reads.len() + repairs.writes.len() + repairs.merges_in_flight;
+            if unfinished >= self.last_repair.0.max(1) && !cx.env.is_unavailable(peer) {
+                let timeouts = self.slow_repairs.entry((partition, peer)).or_default();
+                *timeouts = DOUBLINGS_MAX.min(*timeouts + 1);
+            }
             return self.schedule_next(cx);
         }
         let Some((partition, peer, purpose)) = self.schedule.next(cx) else { return self.schedule_next(cx) };
@@ -172,6 +191,7 @@ impl Exchanges {
             repairs: Repairs::default(),
             throttled: None,
             last_step: None,
+            extensions: 0,
         });
         self.start_step(cx, Step::Compare);
     }
@@ -231,6 +251,7 @@ impl Exchanges {
         let (op, peer) = (exchange.op, exchange.peer);
         let batch = batch.min(exchange.repairs.keys_left.len());
         self.last_repair = (batch, 0);
+        exchange.extensions = (1 << self.slow_repairs.get(&(exchange.partition, peer)).unwrap_or(&0)) - 1;
         for key in exchange.repairs.keys_left.drain(..batch) {
             self.keys_repaired += 1;
             cx.event(Event::AntiEntropyRepair { key: key.clone(), peer });
@@ -368,12 +389,15 @@ impl Exchanges {
     fn send_question(&mut self, cx: &mut Cx, question: impl FnOnce(OpId) -> AntiEntropyMessage) {
         let Some(exchange) = &mut self.running else { return };
         let op = cx.next_op();
-        exchange.open_question = Some(op);
+        (exchange.open_question, exchange.extensions) = (Some(op), 0);
         cx.send(exchange.peer, Message::AntiEntropy(question(op)));
         self.await_peer(cx);
     }
 
     fn finish(&mut self, cx: &mut Cx) {
+        if let Some(exchange) = &self.running {
+            self.slow_repairs.remove(&(exchange.partition, exchange.peer));
+        }
         if let Some(exchange) = self.stop(cx)
             && exchange.purpose != Purpose::Compare
             && !exchange.is_incomplete

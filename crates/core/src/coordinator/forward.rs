@@ -1,17 +1,23 @@
 //! Forwards a put to a coordinator in the preference list of its key (section 4.5 of the Dynamo paper).
 //!
-//! The request keeps its id on every hop, so that a coordinator does not execute a put twice. If a coordinator does not
-//! accept the put in time, this node asks the next one in the list. The list also contains this node itself, so a put
-//! is never refused for lack of a coordinator.
+//! A message can arrive however late, so a node that was asked and did not reply may still act. If it executed the put
+//! then, the write would exist under two dots, and the second one would outlive a delete of the first. Therefore a forward has
+//! two steps:
 //!
-//! A forward that this node has given up may still arrive, however late. By then, the receiver usually has the version
-//! that another coordinator made of the put, and does not execute it again ([`RemotePuts`](super::remote_puts::RemotePuts)).
-//! Otherwise it makes a second version of the same write. That version has the time of the first one, so it does not
-//! replace any later write.
+//! 1. This node *offers* the put to one candidate after the other, until one is ready. An offer changes nothing
+//!    ([`offers`](super::offers)). This node is a candidate itself, so no put is refused for lack of a coordinator.
+//! 2. It lets that one *proceed*. From then on, no other node gets the put, unless the coordinator reports that it has done
+//!    nothing.
+//!
+//! If the coordinator falls silent, this node looks for the write on the homes, and finishes the put under the dot that it has
+//! there. If no home has the write, its outcome is unknown, and the client gets a timeout.
+//!
+//! A node of an earlier release executes an offered put at once.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use super::Caller;
 use super::put::{PutRequest, answer_caller};
@@ -20,8 +26,11 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
-use crate::message::{ForwardMessage, Message};
+use crate::key::Key;
+use crate::message::{ForwardMessage, LivenessMessage, Message, ReplicaMessage};
+use crate::peer_requests::Requester;
 use crate::time::Instant;
+use crate::version::{Dot, Siblings};
 
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedPuts {
@@ -32,53 +41,69 @@ pub(crate) struct ForwardedPuts {
 struct ForwardedPut {
     caller: Caller,
     put: PutRequest,
-    /// The coordinators to ask next, in reverse order.
+    /// The nodes to ask next, in reverse order.
     candidates: Vec<NodeId>,
-    coordinator: NodeId,
+    /// The nodes that have an offer, and have not answered it. The last one got it last.
+    undecided: Vec<NodeId>,
+    /// The only node that may execute the put.
+    coordinator: Option<Coordinator>,
+    /// The time of the last offer, or of the last question to the coordinator.
     sent_at: Instant,
-    is_accepted: bool,
     timer_at: Instant,
+}
+
+#[derive(Debug)]
+struct Coordinator {
+    node: NodeId,
+    /// `None`: the node runs an earlier release, and has begun without waiting for permission.
+    ticket: Option<OpId>,
+    /// The last time at which the node was known to work on the put.
+    working_at: Instant,
+    /// This is true if the node has said that it does not work on the put any more.
+    has_ended: bool,
+    /// The dot that the node has issued, if it has named one.
+    dot: Option<Dot>,
 }
 
 /// A put that this node must coordinate itself, because it is the next candidate.
 pub(crate) type ReturnedPut = Option<(Caller, PutRequest)>;
+
+/// A put whose coordinator has not responded, with a state that contains its write, and the dot of that write.
+pub(crate) type OrphanedPut = Option<(Caller, PutRequest, Siblings, Dot)>;
 
 impl ForwardedPuts {
     pub fn running(&self) -> usize {
         self.running.len()
     }
 
+    /// A forward may have read a state of its key, and may send that to other nodes.
+    pub fn is_running(&self, key: &Key) -> bool {
+        self.running.values().any(|forward| forward.put.key == *key)
+    }
+
     /// Forwards the put to the first coordinator in the preference list that is not suspected.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
-        let candidates = Self::candidates(cx, &put);
+        let candidates = candidates(cx, &put);
         self.forward_to(cx, candidates, caller, put)
     }
 
     /// Forwards the put to another node, because the disk of this node has failed.
     pub fn start_elsewhere(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
-        let mut candidates = Self::candidates(cx, &put);
+        let mut candidates = candidates(cx, &put);
         candidates.retain(|node| *node != cx.me());
         if candidates.is_empty() {
-            return answer_caller(cx, caller, Err(ClientError::StorageFailed));
+            return answer_caller(cx, caller, Err(put.unless_in_doubt(ClientError::StorageFailed)));
         }
         let _never_returned = self.forward_to(cx, candidates, caller, put);
     }
 
-    /// Forwards the put to another node, because the disk of this node hangs. The put returns if no other node accepts it,
-    /// because the disk may only be slow.
+    /// Forwards the put to another node, because the disk of this node is behind. The put returns if no available node takes
+    /// it, because the disk may only be slow.
     pub fn start_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) -> ReturnedPut {
-        let mut candidates = Self::candidates(cx, &put);
-        candidates.retain(|node| *node != cx.me());
+        let mut candidates = candidates(cx, &put);
+        candidates.retain(|node| *node != cx.me() && !cx.env.is_unavailable(*node));
         candidates.insert(0, cx.me());
-        self.forward_to(cx, candidates, caller, put)
-    }
-
-    /// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
-    fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
-        let list = cx.preference_list(&put.key, put.needs.n);
-        let mut candidates: Vec<NodeId> = list.nodes().iter().rev().copied().collect();
-        candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
-        candidates
+        self.forward_to(cx, candidates, caller, PutRequest { is_last_resort: true, ..put })
     }
 
     fn forward_to(
@@ -88,30 +113,52 @@ impl ForwardedPuts {
         caller: Caller,
         put: PutRequest,
     ) -> ReturnedPut {
-        let op = cx.next_op();
-        let (timer_at, coordinator, sent_at) = (put.expires_at, cx.me(), cx.time());
+        let op = cx.next_request(Requester::Forwards);
+        let (timer_at, sent_at, undecided) = (put.expires_at, cx.time(), Vec::new());
         cx.arm(timer_at, Timer::Forward(op));
-        self.running.insert(
-            op,
-            ForwardedPut { caller, put, candidates, coordinator, sent_at, is_accepted: false, timer_at },
-        );
+        let forward =
+            ForwardedPut { caller, put, candidates, undecided, coordinator: None, sent_at, timer_at };
+        self.running.insert(op, forward);
         self.try_next(cx, op)
     }
 
-    pub fn on_accepted(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
-        let Some(forward) = self.running.get_mut(&op) else { return };
-        if forward.coordinator == from {
-            forward.is_accepted = true;
-            forward.rearm(cx, op, forward.put.expires_at);
+    /// Lets the first node that is ready proceed, and tells all others to forget their offers.
+    pub fn on_ready(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId) {
+        match self.running.get_mut(&op) {
+            Some(forward) if forward.coordinator.is_none() && forward.undecided.contains(&from) => {
+                forward.choose(cx, op, from, Some(ticket));
+                forward.question_coordinator(cx, op);
+            }
+            Some(ForwardedPut { coordinator: Some(chosen), .. })
+                if (chosen.node, chosen.ticket) == (from, Some(ticket)) => {}
+            _ => cx.send(from, Message::Forward(ForwardMessage::Withdraw { op, ticket })),
         }
     }
 
-    /// Handles the reply of a coordinator, even if this node had given it up.
-    ///
-    /// If the coordinator did nothing because it is not available, the next one is asked. A coordinator that refuses
-    /// the put did nothing either, and the next one would refuse it, too. But an earlier coordinator that did not reply
-    /// may have executed the put, and that may be the reason for the refusal. The client then gets a timeout: after an
-    /// error that says "nothing was done", it would not check the key.
+    /// Records that `from` works on the put.
+    pub fn on_accepted(&mut self, cx: &mut Cx, from: NodeId, op: OpId) {
+        let Some(forward) = self.running.get_mut(&op) else { return };
+        match &mut forward.coordinator {
+            Some(coordinator) if coordinator.node == from => coordinator.working_at = cx.time(),
+            None if forward.undecided.contains(&from) => forward.choose(cx, op, from, None),
+            _ => {}
+        }
+    }
+
+    /// Handles a node that does not take an offer. If the put itself is at fault, the next node would not take it either.
+    pub fn on_declined(&mut self, cx: &mut Cx, from: NodeId, op: OpId, error: ClientError) -> ReturnedPut {
+        let forward = self.running.get_mut(&op).filter(|forward| forward.coordinator.is_none())?;
+        let at = forward.undecided.iter().position(|node| *node == from)?;
+        forward.undecided.remove(at);
+        let was_asked_last = at == forward.undecided.len();
+        if !is_about_node(&error) || (forward.candidates.is_empty() && forward.undecided.is_empty()) {
+            self.fail(cx, op, error);
+            return None;
+        }
+        if was_asked_last { self.try_next(cx, op) } else { None }
+    }
+
+    /// Handles the result of a coordinator. One that could not begin has done nothing, so the next candidate gets the put.
     pub fn on_reply(
         &mut self,
         cx: &mut Cx,
@@ -119,95 +166,189 @@ impl ForwardedPuts {
         op: OpId,
         result: Result<Answer, ClientError>,
     ) -> ReturnedPut {
-        let forward = self.running.get(&op)?;
-        let nothing_done = matches!(
-            result,
-            Err(ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember)
-        );
-        let is_last_reply = forward.candidates.is_empty() && !forward.put.may_be_done;
-        if nothing_done && !(is_last_reply && forward.coordinator == from) {
-            return if forward.coordinator == from { self.try_next(cx, op) } else { None };
+        let forward = self.running.get_mut(&op)?;
+        let is_coordinator = forward.coordinator.as_ref().is_some_and(|chosen| chosen.node == from);
+        match result {
+            Ok(answer) => {
+                let caller = self.end(cx, op)?.caller;
+                answer_caller(cx, caller, Ok(answer));
+                None
+            }
+            Err(error) if is_coordinator => {
+                forward.coordinator = None;
+                forward.undecided.push(from);
+                self.on_declined(cx, from, op, error)
+            }
+            // A node of an earlier release declines with a reply.
+            Err(error) => self.on_declined(cx, from, op, error),
         }
-        let forward = self.end(cx, op)?;
-        let is_refused = matches!(
-            result,
-            Err(ClientError::Refused(_) | ClientError::Invalid(_) | ClientError::SiblingsTooLarge { .. })
-        );
-        let result = if is_refused && forward.put.may_be_done { Err(forward.put.timeout()) } else { result };
-        answer_caller(cx, forward.caller, result);
-        None
+    }
+
+    /// Handles a coordinator whose reply was lost, or that has restarted.
+    pub fn on_ended(&mut self, cx: &mut Cx, from: NodeId, op: OpId, dot: Option<Dot>) {
+        let Some(forward) = self.running.get_mut(&op) else { return };
+        if let Some(coordinator) = forward.coordinator.as_mut().filter(|chosen| chosen.node == from) {
+            (coordinator.has_ended, coordinator.dot) = (true, dot.or(coordinator.dot));
+            forward.search(cx, op);
+        }
+    }
+
+    /// Ends the forward if `state`, which a home has sent, contains the write.
+    pub fn on_read_reply(&mut self, cx: &mut Cx, op: OpId, state: Siblings) -> OrphanedPut {
+        let forward = self.running.get(&op)?;
+        let dot = forward.put.write.dot_in(&state, forward.coordinator.as_ref()?.dot)?;
+        let ForwardedPut { caller, put, .. } = self.end(cx, op)?;
+        Some((caller, put, state, dot))
     }
 
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        if cx.time() >= forward.put.expires_at {
-            let forward = self.end(cx, op)?;
-            answer_caller(cx, forward.caller, Err(forward.put.timeout()));
+        let silence = forward.coordinator.as_ref().map(|chosen| cx.time().since(chosen.working_at));
+        if cx.time() >= forward.put.expires_at || silence.is_some_and(|silence| silence >= patience(cx)) {
+            let timeout = forward.put.timeout();
+            self.fail(cx, op, timeout);
             return None;
         }
-        if !forward.is_accepted {
-            cx.record_missed_reply(forward.coordinator, forward.sent_at);
-            if cx.has(Flaw::RetryNewCoordinator) {
-                let request = RequestId(u128::from(cx.random()) << 64);
-                Arc::make_mut(&mut forward.put.write).request = request;
-            }
+        if forward.coordinator.is_some() {
+            forward.watch_coordinator(cx, op);
+            return None;
+        }
+        if let Some(&silent) = forward.undecided.last() {
+            cx.record_missed_reply(silent, forward.sent_at);
+        }
+        if cx.has(Flaw::RetryNewCoordinator) {
+            let request = RequestId(u128::from(cx.random()) << 64);
+            Arc::make_mut(&mut forward.put.write).request = request;
         }
         forward.put.may_be_done = true;
+        if forward.candidates.is_empty() {
+            // The offers may have been lost.
+            forward.candidates = forward.undecided.iter().rev().copied().collect();
+        }
         self.try_next(cx, op)
     }
 
     fn try_next(&mut self, cx: &mut Cx, op: OpId) -> ReturnedPut {
         let forward = self.running.get_mut(&op)?;
-        let Some(next) = forward.candidates.pop() else {
-            // All coordinators were asked. One of them may still reply.
-            forward.rearm(cx, op, forward.put.expires_at);
-            return None;
-        };
-        if next == cx.me() {
-            let ForwardedPut { caller, mut put, .. } = self.end(cx, op)?;
-            if put.may_be_done {
-                // Another coordinator may have executed this write already, and clients may have read it. Keep the time
-                // of the write.
-                let write = Arc::make_mut(&mut put.write);
-                write.context = write.context.forwarded(write.written_at);
+        match forward.candidates.pop() {
+            Some(next) if next == cx.me() => {
+                let ForwardedPut { caller, mut put, .. } = self.end(cx, op)?;
+                if put.may_be_done {
+                    // Clients may have read this write already, so it keeps its time.
+                    let write = Arc::make_mut(&mut put.write);
+                    write.context = write.context.forwarded(write.written_at);
+                }
+                return Some((caller, put));
             }
-            return Some((caller, put));
+            Some(next) => forward.offer(cx, op, next),
+            None => {}
         }
-        forward.ask(cx, op, next);
+        forward.wait(cx, op);
         None
+    }
+
+    fn fail(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
+        if let Some(ForwardedPut { caller, put, .. }) = self.end(cx, op) {
+            answer_caller(cx, caller, Err(put.unless_in_doubt(error)));
+        }
     }
 
     fn end(&mut self, cx: &mut Cx, op: OpId) -> Option<ForwardedPut> {
         let forward = self.running.remove(&op)?;
+        cx.env.peer_requests.end(op);
         cx.disarm(forward.timer_at, Timer::Forward(op));
         Some(forward)
     }
 }
 
 impl ForwardedPut {
-    fn ask(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
-        self.coordinator = to;
-        self.sent_at = cx.time();
-        self.is_accepted = false;
-        let put = &self.put;
-        let request = ForwardMessage::Request {
-            op,
-            request: put.write.request,
-            key: put.key.clone(),
-            context: put.write.context.forwarded(put.write.written_at),
-            value: put.write.value.clone(),
-            needs: put.needs,
-            time_left: put.expires_at.since(cx.time()),
+    fn offer(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
+        self.undecided.retain(|node| *node != to);
+        self.undecided.push(to);
+        let PutRequest { key, write, needs, expires_at, .. } = &self.put;
+        let (request, key, needs, value) = (write.request, key.clone(), *needs, write.value.clone());
+        let (context, time_left) = (write.context.forwarded(write.written_at), expires_at.since(cx.time()));
+        cx.event(Event::Forwarded { key: key.clone(), to });
+        let planted_bugs = [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator];
+        let message = if planted_bugs.into_iter().any(|flaw| cx.has(flaw)) {
+            ForwardMessage::Request { op, request, key, context, value, needs, time_left }
+        } else {
+            ForwardMessage::Offer { op, request, key, context, value, needs, time_left }
         };
-        cx.event(Event::Forwarded { key: put.key.clone(), to });
-        cx.send(to, Message::Forward(request));
-        let at = cx.time() + cx.env.config.forward_timeout;
-        self.rearm(cx, op, at.min(self.put.expires_at));
+        cx.send(to, Message::Forward(message));
     }
 
-    fn rearm(&mut self, cx: &mut Cx, op: OpId, at: Instant) {
-        cx.disarm(self.timer_at, Timer::Forward(op));
-        self.timer_at = at;
-        cx.arm(at, Timer::Forward(op));
+    fn choose(&mut self, cx: &mut Cx, op: OpId, node: NodeId, ticket: Option<OpId>) {
+        // The node gets one permission at most, so that its replies are never about another one.
+        self.undecided.retain(|other| *other != node);
+        self.candidates.retain(|other| *other != node);
+        let working_at = cx.time();
+        self.coordinator = Some(Coordinator { node, ticket, working_at, has_ended: false, dot: None });
+        self.wait(cx, op);
     }
+
+    /// Asks a coordinator that has not responded yet whether it still works on the put. If it has ignored the last question,
+    /// the homes may know more.
+    fn watch_coordinator(&mut self, cx: &mut Cx, op: OpId) {
+        let Some(coordinator) = &mut self.coordinator else { return };
+        if !coordinator.has_ended {
+            // A node of an earlier release does not say what it works on.
+            let heard_at = cx.env.liveness.last_heard(coordinator.node);
+            if coordinator.ticket.is_none() {
+                coordinator.working_at = coordinator.working_at.max(heard_at);
+            }
+            cx.record_missed_reply(coordinator.node, self.sent_at);
+        }
+        if coordinator.has_ended || coordinator.working_at < self.sent_at {
+            self.search(cx, op);
+        }
+        self.question_coordinator(cx, op);
+        self.wait(cx, op);
+    }
+
+    fn question_coordinator(&self, cx: &mut Cx, op: OpId) {
+        let Some(Coordinator { node, ticket, has_ended: false, .. }) = self.coordinator else { return };
+        let (request, key) = (self.put.write.identity(), self.put.key.clone());
+        let question = ticket.map_or(Message::Liveness(LivenessMessage::Ping), |ticket| {
+            Message::Forward(ForwardMessage::Proceed { op, ticket, request, key })
+        });
+        cx.send(node, question);
+    }
+
+    /// Reads the key from the homes, to find out whether the coordinator has sent them the write.
+    fn search(&self, cx: &mut Cx, op: OpId) {
+        let (me, key) = (cx.me(), &self.put.key);
+        for home in cx.placement(key, self.put.needs.n).homes().into_iter().filter(|home| *home != me) {
+            cx.send(home, Message::Replica(ReplicaMessage::Read { op, key: key.clone() }));
+        }
+    }
+
+    fn wait(&mut self, cx: &mut Cx, op: OpId) {
+        cx.disarm(self.timer_at, Timer::Forward(op));
+        self.sent_at = cx.time();
+        self.timer_at = self.put.expires_at.min(cx.time() + cx.env.config.forward_timeout);
+        cx.arm(self.timer_at, Timer::Forward(op));
+    }
+}
+
+/// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
+fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
+    let mut candidates = cx.preference_list(&put.key, put.needs.n).nodes().to_vec();
+    if !candidates.contains(&cx.me()) && cx.may_be_fallback(cx.me()) {
+        candidates.push(cx.me());
+    }
+    candidates.reverse();
+    candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
+    candidates
+}
+
+/// Returns whether `error` says that one node could not begin the put, although another node might.
+fn is_about_node(error: &ClientError) -> bool {
+    matches!(error, ClientError::Overloaded { .. } | ClientError::StorageFailed | ClientError::NotAMember)
+}
+
+/// Returns the time after which a silent coordinator counts as dead. A busy one must not, because the put would fail although it
+/// is about to succeed.
+fn patience(cx: &Cx) -> Duration {
+    (4 * cx.env.config.forward_timeout).max(cx.env.config.request_timeout / 2)
 }

@@ -22,7 +22,7 @@
 //! [`Config::replica_timeout`](crate::Config).
 //!
 //! A get whose quorum is not met ends when no node is left that could complete it. It still waits for a node that is
-//! slow, but not for one that is suspected and silent.
+//! slow, but not for one that is suspected and silent. While it waits, it asks again, because a message may have been lost.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -38,7 +38,7 @@ use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
 use crate::key::Key;
-use crate::message::{Message, ReplicaError, ReplicaMessage};
+use crate::message::{LivenessMessage, Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{ReplicaServer, Update};
@@ -80,6 +80,9 @@ struct Get {
     /// This is true if keys of this bucket may have been written when they had fewer homes than now.
     may_have_had_fewer_homes: bool,
     merged: Siblings,
+    started_at: Instant,
+    /// The time at which overdue reads were last sent.
+    asked_at: Instant,
     expires_at: Instant,
     timer_at: Instant,
 }
@@ -195,6 +198,8 @@ impl Gets {
             may_have_had_fewer_homes: cx.env.cluster.may_have_had_fewer_homes(&key),
             merged: Siblings::default(),
             key,
+            started_at: cx.time(),
+            asked_at: cx.time(),
             expires_at,
             timer_at: expires_at.min(cx.time() + cx.env.config.replica_timeout),
         };
@@ -282,6 +287,16 @@ impl Gets {
             self.finish(cx, op);
             return checked;
         }
+        // A get with a long timeout must not hold up a ring change.
+        let is_overdue = cx.time().since(get.started_at) >= cx.env.config.request_timeout;
+        if is_overdue && get.ring != cx.env.cluster.ring.version() {
+            let (caller, key, expires_at) = (get.caller.take()?, get.key.clone(), get.expires_at);
+            let needs = GetNeeds { needs: get.tally.needs(), not_found: get.not_found };
+            self.finish(cx, op);
+            self.start(cx, caller, key, needs, expires_at);
+            return None;
+        }
+        get.ask_again(cx, op);
         for _ in 0..timeouts {
             get.read_from_fallback(cx, op);
         }
@@ -356,6 +371,27 @@ impl Get {
             _ => ReplicaMessage::Read { op, key },
         };
         cx.send(node, Message::Replica(request));
+    }
+
+    /// Asks the nodes whose reads are long overdue whether they are up. Those that are get the read again, after pauses that grow
+    /// with the age of the get, because they may only be busy.
+    fn ask_again(&mut self, cx: &mut Cx, op: OpId) {
+        let (now, interval) = (cx.time(), cx.env.config.replica_timeout);
+        let pause = self.asked_at.since(self.started_at).min(cx.env.config.request_timeout);
+        let is_due = now.since(self.asked_at) >= pause;
+        for read in &self.reads {
+            if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < 2 * interval {
+                continue;
+            }
+            let heard_at = cx.env.liveness.last_heard(read.node);
+            if now.since(heard_at) > interval && !read.is_suspected(cx) {
+                cx.record_missed_reply(read.node, now);
+                cx.send(read.node, Message::Liveness(LivenessMessage::Ping));
+            } else if is_due && heard_at > read.sent_at && !read.is_suspected(cx) {
+                cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
+                self.asked_at = now;
+            }
+        }
     }
 
     /// Counts the nodes whose digests belong to known states, and requests the states that are missing.
@@ -530,7 +566,7 @@ impl Get {
                 None
             }
             GetCaller::Condition(mut put) => {
-                put.is_done = self.merged.by_request(put.put.write.request).is_some();
+                put.is_done = put.put.write.dot_in(&self.merged, None).is_some();
                 Some((put, result))
             }
         }

@@ -1,12 +1,13 @@
 //! Remembers the puts that other nodes have coordinated, if they have sent the resulting versions to this node.
 //!
-//! A forwarded put may arrive after another coordinator has executed it, and even after its version was replaced or
+//! A client may repeat a put that another coordinator has executed, even after its version was replaced or
 //! deleted. If this node knows the dot of that version, it does not issue a second one. Otherwise readers would see the
 //! same write again.
 
 use super::recent_puts::RecentPuts;
 use crate::id::RequestId;
 use crate::key::Key;
+use crate::replica::identity;
 use crate::version::{Dot, Siblings};
 
 #[derive(Debug, Default)]
@@ -17,9 +18,10 @@ impl RemotePuts {
     /// requests are remembered.
     pub fn record(&mut self, key: &Key, siblings: &Siblings, memory_max: u32) {
         for version in siblings.versions() {
-            match self.0.get_mut(version.request, key) {
+            let identity = identity(version.request, Some(&version.value));
+            match self.0.get_mut(identity, key) {
                 Some(dot) => *dot = version.dot,
-                None => self.0.push(version.request, key.clone(), version.dot),
+                None => self.0.push(identity, key.clone(), version.dot),
             }
         }
         while self.0.len() > memory_max as usize {
@@ -27,8 +29,8 @@ impl RemotePuts {
         }
     }
 
-    pub fn dot(&self, request: RequestId, key: &Key) -> Option<Dot> {
-        self.0.get(request, key).copied()
+    pub fn dot(&self, identity: RequestId, key: &Key) -> Option<Dot> {
+        self.0.get(identity, key).copied()
     }
 }
 
@@ -53,7 +55,8 @@ mod tests {
         for request in [1, 2, 2, 3] {
             remote_puts.record(&key, &siblings(request), 2);
         }
-        let counter = |request, key: &Key| remote_puts.dot(RequestId(request), key).map(|dot| dot.counter);
+        let delete = |request| identity(RequestId(request), Some(&Value::Tombstone));
+        let counter = |request, key: &Key| remote_puts.dot(delete(request), key).map(|dot| dot.counter);
         assert_eq!([1, 2, 3].map(|request| counter(request, &key)), [None, Some(2), Some(3)]);
         assert_eq!(counter(3, &Key::new(b"carts", b"bob")), None);
     }

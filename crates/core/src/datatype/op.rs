@@ -80,6 +80,8 @@ pub enum Refusal {
     TooDeep { max: usize },
     /// The operation would add a deferred remove beyond [`DEFERRED_MAX`](super::DEFERRED_MAX).
     TooManyDeferred { max: usize },
+    /// The operation would make the value grow to `bytes`, beyond [`Config::data_type_bytes_max`](crate::Config).
+    TooLarge { bytes: u64, max: u64 },
 }
 
 impl Op {
@@ -136,6 +138,11 @@ impl SetOp {
 }
 
 impl MapOp {
+    /// Only a planted bug needs this.
+    pub(crate) fn only_assigns(&self) -> bool {
+        self.removes.is_empty() && self.updates.iter().all(|(_, op)| matches!(op, FieldOp::Register(_)))
+    }
+
     fn value_bytes(&self) -> u64 {
         let removes = self.removes.iter().map(|field| field.name.len() as u64);
         let updates = self.updates.iter().map(|(name, op)| name.len() as u64 + op.value_bytes());
@@ -199,6 +206,10 @@ impl fmt::Display for Refusal {
             Self::TooManyDeferred { max } => {
                 write!(f, "{max} removes already wait for what their clients had been shown")
             }
+            Self::TooLarge { bytes, max } => write!(
+                f,
+                "the value would take {bytes} bytes, and data_type_bytes_max is {max}; remove elements, or use several keys"
+            ),
         }
     }
 }

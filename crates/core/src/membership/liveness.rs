@@ -48,6 +48,11 @@ impl Liveness {
         self.peers.iter().filter(|(_, peer)| peer.is_suspected).map(|(&node, _)| node)
     }
 
+    /// Returns the time of the last message from `node`, or 0 if there was none.
+    pub fn last_heard(&self, node: NodeId) -> Instant {
+        self.peers.get(&node).map_or(Instant(0), |peer| peer.last_heard)
+    }
+
     /// Returns the peers from which no message has arrived since this node started.
     pub fn unheard(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(&node, _)| node)

@@ -15,17 +15,17 @@ use crate::cx::Cx;
 use crate::datatype::Mutation;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
-use crate::id::{NodeId, OpId, RequestId};
+use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::membership::{self, Cluster, Plan, PlanError, StartupState, WorkInProgress, are_equal_but_for_id};
 use crate::message::{
-    AntiEntropyMessage, ForwardMessage, LivenessMessage, Message, ReapMessage, ReplicaError, ReplicaMessage,
+    AntiEntropyMessage, LivenessMessage, Message, ReapMessage, ReplicaError, ReplicaMessage,
 };
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{Reaper, ReplicaServer, Write, WriteContent};
 use crate::ring::RingVersion;
-use crate::time::{Instant, WallTime};
+use crate::time::Instant;
 use crate::version::{Context, Policy, Siblings};
 
 impl Machines {
@@ -74,11 +74,12 @@ impl Machines {
     }
 
     pub(super) fn requests_running(&self) -> usize {
-        self.gets.running() + self.puts.running() + self.forwards.running() + self.waiting_clients.len()
+        let waiting = self.offers.waiting() + self.waiting_clients.len();
+        self.gets.running() + self.puts.running() + self.forwards.running() + waiting
     }
 
     pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest) {
-        let expires_at = cx.time() + request.timeout.unwrap_or(cx.env.config.request_timeout);
+        let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
         let call = request.call;
         if let Err(error) = self.admit(cx) {
             return cx.reply(call, Err(error));
@@ -101,7 +102,7 @@ impl Machines {
         }
     }
 
-    fn admit(&self, cx: &Cx) -> Result<(), ClientError> {
+    pub(super) fn admit(&self, cx: &Cx) -> Result<(), ClientError> {
         let config = &cx.env.config;
         if self.requests_running() >= config.requests_max as usize {
             Err(ClientError::Overloaded { limit: config.requests_max })
@@ -146,7 +147,7 @@ impl Machines {
 
     /// Refuses a change of a data type in a bucket that drops siblings. A data type merges all siblings, so such a
     /// bucket would lose changes.
-    fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
+    pub(super) fn check_data_type(cx: &Cx, put: &PutRequest) -> Result<(), InvalidRequest> {
         match put.write.value {
             WriteContent::Changed(_) if cx.policy(&put.key) != Policy::KeepSiblings => {
                 Err(InvalidRequest::OneValue)
@@ -157,19 +158,25 @@ impl Machines {
 
     fn coordinate_or_forward(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let is_home = cx.read_homes(&put.key, put.needs.n).contains(&cx.me());
-        let returned_put = if !is_home {
-            self.forwards.start(cx, caller, put)
+        if !is_home {
+            let returned_put = self.forwards.start(cx, caller, put);
+            self.coordinate_returned_put(cx, returned_put);
         } else if self.may_coordinate(cx, &put) {
-            return self.puts.start(cx, caller, put);
+            self.puts.start(cx, caller, put);
         } else {
-            self.forwards.start_elsewhere_first(cx, caller, put)
-        };
+            self.coordinate_elsewhere_first(cx, caller, put);
+        }
+    }
+
+    pub(super) fn coordinate_elsewhere_first(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+        let returned_put = self.forwards.start_elsewhere_first(cx, caller, put);
         self.coordinate_returned_put(cx, returned_put);
     }
 
-    /// Returns whether this node has memory for the put. If it already coordinates the put, it needs no more.
-    fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
-        cx.storage_has_room_for_values() || self.puts.knows(put)
+    /// Returns whether this node has memory for the put, and a store that works. If it already coordinates the put, it needs
+    /// neither.
+    pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
+        (cx.storage_has_room_for_values() && !cx.storage_is_stalled()) || self.puts.knows(put)
     }
 
     /// Reads the key of a change that the local data type has refused, and then applies the change again.
@@ -218,10 +225,14 @@ impl Machines {
         }
     }
 
-    fn coordinate_returned_put(&mut self, cx: &mut Cx, returned_put: Option<(Caller, PutRequest)>) {
+    pub(super) fn coordinate_returned_put(
+        &mut self,
+        cx: &mut Cx,
+        returned_put: Option<(Caller, PutRequest)>,
+    ) {
         let Some((caller, put)) = returned_put else { return };
         if cx.storage_is_far_behind() && !self.puts.knows(&put) {
-            let error = if put.may_be_done { put.timeout() } else { cx.too_many_values() };
+            let error = put.unless_in_doubt(cx.too_many_values());
             return answer_caller(cx, caller, Err(error));
         }
         self.puts.start(cx, caller, put);
@@ -366,6 +377,12 @@ impl Machines {
                 let checked = self.gets.on_read_reply(cx, from, op, result);
                 self.on_put_checked(cx, checked);
             }
+            Some(Requester::Forwards) => {
+                let orphan = result.ok().and_then(|state| self.forwards.on_read_reply(cx, op, state));
+                if let Some((caller, put, state, dot)) = orphan {
+                    self.puts.adopt(cx, caller, put, state, dot);
+                }
+            }
             Some(Requester::Exchanges) => self.exchanges.on_read_reply(cx, op, result),
             Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
             _ => {}
@@ -426,55 +443,11 @@ impl Machines {
     pub(super) fn is_in_use(&self, cx: &Cx, key: &Key) -> bool {
         self.gets.is_running(key)
             || self.puts.is_running(key)
+            || self.forwards.is_running(key)
             || self.exchanges.is_running(key)
             || self.handoff.is_running(key)
             || self.rebuilder.is_running(key)
             || cx.env.pending_storage.is_updating(key)
-    }
-
-    fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {
-        match message {
-            ForwardMessage::Request { op, request, key, context, value, needs, time_left } => {
-                let write = Arc::new(Self::forwarded_write(cx, request, context, value));
-                let expires_at = cx.time() + time_left;
-                let put = PutRequest::new(key, write, needs, expires_at);
-                let caller = Caller::Peer { node: from, op };
-                match self.check_forwarded_put(cx, &put) {
-                    Ok(()) => {
-                        cx.send(from, Message::Forward(ForwardMessage::Accepted { op }));
-                        self.puts.start(cx, caller, put);
-                    }
-                    Err(error) => answer_caller(cx, caller, Err(error)),
-                }
-            }
-            ForwardMessage::Accepted { op } => self.forwards.on_accepted(cx, from, op),
-            ForwardMessage::Reply { op, result } => {
-                let returned_put = self.forwards.on_reply(cx, from, op, result);
-                self.coordinate_returned_put(cx, returned_put);
-            }
-        }
-    }
-
-    /// The write keeps the time that it has on the forwarding node.
-    fn forwarded_write(cx: &Cx, request: RequestId, context: Context, value: WriteContent) -> Write {
-        if cx.has(Flaw::LateForwardIsNew) {
-            let context = Context(context.0.with_latest(WallTime::default()));
-            return Write { request, context, value, written_at: cx.now.wall };
-        }
-        let written_at = context.forwarded_time().unwrap_or(cx.now.wall);
-        Write { request, context, value, written_at }
-    }
-
-    fn check_forwarded_put(&self, cx: &Cx, put: &PutRequest) -> Result<(), ClientError> {
-        if !self.gossip.serves(cx.env) {
-            return Err(ClientError::NotAMember);
-        }
-        self.admit(cx)?;
-        if !self.may_coordinate(cx, put) {
-            return Err(cx.too_many_values());
-        }
-        put.needs.validate(&cx.env.config)?;
-        Ok(Self::check_data_type(cx, put)?)
     }
 
     /// Returns the oldest ring version that an unanswered request uses.
@@ -510,10 +483,10 @@ impl Machines {
             }
             Timer::Put(op) => {
                 for (caller, put) in self.puts.on_timer(cx, op) {
-                    let returned_put = self.forwards.start_elsewhere_first(cx, caller, put);
-                    self.coordinate_returned_put(cx, returned_put);
+                    self.coordinate_elsewhere_first(cx, caller, put);
                 }
             }
+            Timer::Offer(ticket) => drop(self.offers.remove(cx, ticket)),
             Timer::Forward(op) => {
                 let returned_put = self.forwards.on_timer(cx, op);
                 self.coordinate_returned_put(cx, returned_put);
@@ -533,7 +506,7 @@ impl Machines {
                 cx.env.may_lack_hints &= !has_handed_over;
                 let work = WorkInProgress {
                     oldest_ring: self.oldest_ring(),
-                    is_forwarding: self.forwards.running() > 0,
+                    is_forwarding: self.forwards.running() + self.offers.waiting() > 0,
                     is_drained: has_handed_over && cx.env.pending_storage.in_flight() == 0,
                 };
                 self.gossip.on_timer(cx, work);

@@ -15,6 +15,11 @@ use crate::version::{Digest, Siblings};
 
 impl Machines {
     pub(super) fn on_storage(&mut self, cx: &mut Cx, completion: StorageCompletion) {
+        if let StorageCompletion::Applied { result: Ok(_), .. } | StorageCompletion::Synced { .. } =
+            completion
+        {
+            cx.env.pending_storage.record_progress(cx.now.monotonic);
+        }
         match completion {
             StorageCompletion::Applied { ticket, result } => self.on_applied(cx, ticket, result),
             StorageCompletion::Synced { through } => {
@@ -133,6 +138,11 @@ impl Machines {
             (Err(StorageError::Corrupt), waiter) => {
                 self.rebuilder.start(cx, &key);
                 self.on_update_failed(cx, waiter, StorageError::Corrupt);
+            }
+            (Err(_), Waiter::Put(op)) if self.puts.is_stalled(op) => {
+                for (caller, put) in self.puts.on_local_failure(cx, op) {
+                    self.coordinate_elsewhere_first(cx, caller, put);
+                }
             }
             (Err(error), waiter) => {
                 cx.event(Event::StorageFailed);

@@ -4,6 +4,7 @@
 //! store. The store (or the simulated disk) calls [`Update::apply`] with the stored record, and writes the result.
 
 mod coordinate;
+mod limits;
 #[cfg(test)]
 mod siblings_limit_tests;
 #[cfg(test)]
@@ -14,11 +15,13 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 
+use xxhash_rust::xxh3::xxh3_128;
+
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::datatype::Mutation;
 use crate::id::{NodeId, RequestId};
 use crate::time::WallTime;
-use crate::version::{Context, Digest, Dot, Siblings, Value};
+use crate::version::{Context, Digest, Dot, Siblings, Value, Version};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Record {
@@ -34,12 +37,46 @@ pub struct Record {
 /// A client's write, which the coordinator sends to its store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Write {
-    /// If the record already contains a version from this request, no second one is created.
+    /// If the record already contains a version from this request with the same value, no second one is created.
     pub request: RequestId,
     pub context: Context,
     pub value: WriteContent,
     /// The result of [`Context::write_time`] on the node that received the client's request.
     pub written_at: WallTime,
+}
+
+impl Write {
+    /// Returns a number that is the same for all repetitions of this write.
+    pub(crate) fn identity(&self) -> RequestId {
+        match &self.value {
+            WriteContent::Value(value) => identity(self.request, Some(value)),
+            WriteContent::Changed(_) => identity(self.request, None),
+        }
+    }
+
+    /// Returns the dot of this write if it was coordinated before: `state` contains its version, or knows the dot `made`.
+    pub(crate) fn dot_in(&self, state: &Siblings, made: Option<Dot>) -> Option<Dot> {
+        let is_own = |version: &&Version| {
+            version.request == self.request
+                && match &self.value {
+                    WriteContent::Value(value) => *value == version.value,
+                    WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
+                }
+        };
+        let is_known = |made: &Dot| state.counter(made.actor) >= made.counter;
+        state.versions().iter().find(is_own).map(|version| version.dot).or(made.filter(is_known))
+    }
+}
+
+/// Combines the id of a request with the value that it writes. Clients choose the ids, and if they use one for two values, the
+/// second write must not pass as a repetition. A data type does not show the change that made it, so there the id alone counts.
+pub(crate) fn identity(request: RequestId, value: Option<&Value>) -> RequestId {
+    let content = match value {
+        Some(Value::Data(data)) => xxh3_128(data),
+        Some(Value::Tombstone) => 1 << 127,
+        Some(Value::DataType(_)) | None => 0,
+    };
+    RequestId(request.0 ^ content)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

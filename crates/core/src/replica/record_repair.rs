@@ -84,6 +84,7 @@ impl RecordRebuilder {
             return;
         }
         cx.event(Event::RecordDamaged { key: key.clone() });
+        self.end_finished_reads(cx);
         let Some(rebuild) = Rebuild::new(cx, key) else { return };
         self.records.insert(key.clone(), rebuild);
         self.continue_rebuild(cx, key);
@@ -106,7 +107,9 @@ impl RecordRebuilder {
             return cx.apply(key.clone(), update, Waiter::Rebuild);
         }
         for home in rebuild.missing.iter().copied() {
-            let op = cx.next_request(Requester::Rebuilder);
+            // A repeated read keeps its id, so that the reply counts however long a large record takes.
+            let open = self.reads.iter().find(|(_, read)| (&read.0, read.1) == (key, home));
+            let op = open.map_or_else(|| cx.next_request(Requester::Rebuilder), |(op, _)| *op);
             self.reads.insert(op, (key.clone(), home));
             cx.send(home, Message::Replica(ReplicaMessage::Read { op, key: key.clone() }));
         }
@@ -118,12 +121,17 @@ impl RecordRebuilder {
     /// Repeats the request to the homes that have not replied. After a ring change, the key may have other homes.
     pub fn on_timer(&mut self, cx: &mut Cx) {
         self.timer = None;
-        cx.env.peer_requests.end_all(Requester::Rebuilder);
-        self.reads.clear();
+        self.end_finished_reads(cx);
         let keys: Vec<Key> = self.records.keys().cloned().collect();
         for key in keys {
             self.update_homes(cx, &key);
             self.continue_rebuild(cx, &key);
+        }
+    }
+
+    fn end_finished_reads(&mut self, cx: &mut Cx) {
+        for (op, _) in self.reads.extract_if(.., |_, (key, _)| !self.records.contains_key(key)) {
+            cx.env.peer_requests.end(op);
         }
     }
 

@@ -25,10 +25,15 @@ impl PreferenceList {
         let missing = other.nodes.iter().filter(|node| !self.nodes.contains(node));
         let added: Vec<NodeId> =
             missing.copied().take(PREFERENCE_LIST_MAX.saturating_sub(self.nodes.len())).collect();
+        self.with_fallbacks(&added)
+    }
+
+    /// Adds nodes that are not in this list, as the last fallbacks.
+    pub(crate) fn with_fallbacks(self, added: &[NodeId]) -> Self {
         if added.is_empty() {
             return self;
         }
-        Self { nodes: self.nodes.iter().copied().chain(added).collect(), homes: self.homes }
+        Self { nodes: self.nodes.iter().chain(added).copied().collect(), homes: self.homes }
     }
 
     /// Returns the N homes of the key, or all nodes if there are fewer than N.

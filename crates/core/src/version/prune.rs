@@ -8,33 +8,56 @@
 //! come back beside the new one (a false sibling).
 
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 
 use super::dot::{Actor, Dot};
 use super::vector::VersionVector;
 
 /// Returns `past` with at most `entries_max` entries, but always with the entries of `parents`. These are the actors of
 /// the versions that are being replaced: without its entry, such a version would come back at once. The paper removes
-/// the oldest entry by a clock. This function first removes the entries of actors that are followed by a later actor of
-/// the same node, because they never count again. Then it removes the entries with the lowest counters.
+/// the oldest entry by a clock. Here, the age of an actor is the number of later actors of the same store. A copy can
+/// therefore only come back if a store has begun many actors since it was written. Of equally old entries, those with the
+/// lowest counters go first.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
+    pruned_in_order(past, parents, entries_max, |age, dot| (Reverse(age), dot.counter))
+}
+
+/// Prunes as a planted bug does: it cannot tell the age of an actor once a later one has begun.
+pub(crate) fn pruned_by_counter(
+    past: &VersionVector,
+    parents: &[Actor],
+    entries_max: usize,
+) -> VersionVector {
+    pruned_in_order(past, parents, entries_max, |age, dot| (Reverse(age.min(1)), dot.counter))
+}
+
+/// Removes the entries with the lowest `rank`, which gets the age of an entry.
+fn pruned_in_order(
+    past: &VersionVector,
+    parents: &[Actor],
+    entries_max: usize,
+    rank: impl Fn(usize, &Dot) -> (Reverse<usize>, u64),
+) -> VersionVector {
     let entries = past.entries();
     if entries.len() <= entries_max {
         return past.clone();
     }
-    // Entries are ordered by actor, and actors by node. A later actor of the same node therefore follows directly.
-    // Each entry is visited only once, because a client can send a past with thousands of entries.
-    let next_nodes = entries.iter().skip(1).map(|dot| Some(dot.actor.node)).chain([None]);
-    let ranked = entries.iter().zip(next_nodes).map(|(dot, next_node)| {
-        let is_superseded = next_node == Some(dot.actor.node);
-        (parents.contains(&dot.actor), !is_superseded, dot.counter, dot.actor)
-    });
-    let mut order: Vec<(bool, bool, u64, Actor)> = ranked.collect();
+    // Entries are ordered by actor, so those of one store follow each other, the oldest first. Each entry is visited only once,
+    // because a client can send a past with thousands of entries.
+    let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
+    let aged = stores.flat_map(|dots| dots.iter().rev().enumerate());
+    let mut order: Vec<_> =
+        aged.map(|(age, dot)| (parents.contains(&dot.actor), rank(age, dot), *dot)).collect();
     order.sort_unstable();
     let removable = order.iter().filter(|(is_parent, ..)| !is_parent).count();
     order.drain(..(entries.len() - entries_max).min(removable));
     // Sort by actor again, so that the vector appends each entry.
-    order.sort_unstable_by_key(|&(_, _, _, actor)| actor);
-    order.into_iter().map(|(_, _, counter, actor)| Dot { actor, counter }).collect()
+    order.sort_unstable_by_key(|&(.., dot)| dot);
+    order.into_iter().map(|(.., dot)| dot).collect()
+}
+
+fn is_same_store(one: Actor, other: Actor) -> bool {
+    (one.node, one.store) == (other.node, other.store)
 }
 
 #[cfg(test)]
@@ -59,14 +82,24 @@ mod tests {
         assert_eq!(cut(&[dot(1, 1, 90).actor, dot(2, 1, 3).actor], 1), [dot(1, 1, 90), dot(2, 1, 3)]);
     }
 
-    /// Prunes in a simple but slow way: for each entry, it searches all others for a later actor of the same node.
+    #[test]
+    fn keeps_the_newest_actors_although_they_have_counted_least() {
+        let past: VersionVector =
+            [dot(1, 1, 9), dot(1, 2, 9), dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)].into_iter().collect();
+        assert_eq!(pruned(&past, &[], 3).entries(), [dot(1, 3, 1), dot(1, 4, 1), dot(2, 1, 9)]);
+    }
+
+    /// Prunes in a simple but slow way: for each entry, it counts the later actors of the same node.
     fn pruned_slowly(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
         let entries = past.entries();
-        let is_superseded = |dot: &Dot| {
-            entries.iter().any(|later| later.actor.node == dot.actor.node && later.actor > dot.actor)
+        let age = |dot: &Dot| {
+            entries
+                .iter()
+                .filter(|later| later.actor.node == dot.actor.node && later.actor > dot.actor)
+                .count()
         };
         let mut order: Vec<Dot> = entries.to_vec();
-        order.sort_by_key(|dot| (parents.contains(&dot.actor), !is_superseded(dot), dot.counter, dot.actor));
+        order.sort_by_key(|dot| (parents.contains(&dot.actor), Reverse(age(dot)), dot.counter, dot.actor));
         let removable = entries.iter().filter(|dot| !parents.contains(&dot.actor)).count();
         order.drain(..entries.len().saturating_sub(entries_max).min(removable));
         order.into_iter().collect()

@@ -90,6 +90,12 @@ mod describe {
                 Err(error) => format!("{error:?}"),
             },
             Message::Forward(ForwardMessage::Request { .. }) => "coordinate this".into(),
+            Message::Forward(ForwardMessage::Offer { .. }) => "can you coordinate this?".into(),
+            Message::Forward(ForwardMessage::Ready { .. }) => "ready".into(),
+            Message::Forward(ForwardMessage::Declined { .. }) => "declined".into(),
+            Message::Forward(ForwardMessage::Proceed { .. }) => "proceed".into(),
+            Message::Forward(ForwardMessage::Withdraw { .. }) => "forget the offer".into(),
+            Message::Forward(ForwardMessage::Ended { .. }) => "ended".into(),
             Message::Forward(ForwardMessage::Accepted { .. }) => "accepted".into(),
             Message::Forward(ForwardMessage::Reply { .. }) => "coordinated".into(),
             Message::AntiEntropy(_) | Message::Membership(_) | Message::Swim(_) | Message::Liveness(_) => {

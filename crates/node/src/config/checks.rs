@@ -1,7 +1,7 @@
 use std::ops::RangeInclusive;
 
 use cartwheel_core::Quorum;
-use cartwheel_wire::limits::{NAME_BYTES_MAX, RECORD_BYTES_MAX};
+use cartwheel_wire::limits::NAME_BYTES_MAX;
 
 use crate::endpoint::Endpoint;
 use crate::web_origin::WebOrigin;
@@ -108,6 +108,8 @@ impl ConfigFile {
         const BODY_BYTES_LIMIT: u64 = 32 << 20;
         // This limit is far below those of records and contexts.
         const PAST_ENTRIES_LIMIT: u64 = 1_000;
+        // A record has room for eight times as much, which coordinators may accept without knowing of each other.
+        const KEY_BYTES_LIMIT: u64 = 63 << 20;
         const RATE_LIMIT: u64 = 1_000_000_000;
         // The HTTP library does not accept a smaller buffer for the head.
         const HEADER_BYTES_MIN: u64 = 8_192;
@@ -135,7 +137,8 @@ impl ConfigFile {
             ("handoff_interval_ms", self.handoff_interval_ms, TIME_MS),
             ("handoff_batch_max", count(self.handoff_batch_max), 1..=1 << 16),
             ("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1),
-            ("siblings_bytes_max", self.siblings_bytes_max, 1..=RECORD_BYTES_MAX as u64),
+            ("siblings_bytes_max", self.siblings_bytes_max, 1..=KEY_BYTES_LIMIT),
+            ("data_type_bytes_max", self.data_type_bytes_max, 1..=KEY_BYTES_LIMIT),
             ("background_latency_target_ms", self.background_latency_target_ms, 0..=TIME_LIMIT_MS),
             ("background_window_ms", self.background_window_ms, TIME_MS),
             ("background_rate_min", count(self.background_rate_min), 1..=RATE_LIMIT),

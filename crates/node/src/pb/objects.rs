@@ -31,7 +31,8 @@ pub(super) async fn delete(api: &ClientApi, request: &RpbDelReq) -> Result<(), R
     let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            Delete::context_from_read(&api.execute(id, &delete.key, delete.read_op(), delete.timeout).await?)
+            let read = api.read_for_delete(id, &delete.key, delete.read_op(), delete.timeout).await?;
+            Delete::context_from_read(&read)
         }
     };
     if let Some(context) = context {

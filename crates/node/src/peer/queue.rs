@@ -21,8 +21,8 @@ fn classify(message: &Message) -> (&'static str, bool) {
     }
 }
 
-/// The maximum size of all values in the queue, in bytes. It has room for two messages of the maximum size.
-const BYTES_MAX: u64 = 2 * cartwheel_wire::limits::MESSAGE_BYTES_MAX as u64;
+/// The maximum size of all values in the queue, in bytes. One message that is larger by itself does not count.
+const BYTES_MAX: u64 = 128 << 20;
 
 /// Returns the memory that the values in `message` need. The rest of a message is small, and limited by the number of
 /// queued messages.
@@ -31,7 +31,9 @@ fn value_bytes(message: &Message) -> u64 {
         Message::Replica(
             ReplicaMessage::Write { siblings, .. } | ReplicaMessage::ReadReply { result: Ok(siblings), .. },
         ) => siblings.value_bytes(),
-        Message::Forward(ForwardMessage::Request { value, .. }) => value.value_bytes(),
+        Message::Forward(ForwardMessage::Request { value, .. } | ForwardMessage::Offer { value, .. }) => {
+            value.value_bytes()
+        }
         Message::Forward(ForwardMessage::Reply { result: Ok(answer), .. }) => answer.siblings.value_bytes(),
         Message::Coverage(CoverageMessage::Answer { result: Ok(page), .. }) => {
             page.entries.iter().map(|entry| entry.bytes() as u64).sum()
@@ -48,6 +50,8 @@ pub(crate) struct Queue {
     background: VecDeque<(u64, Message)>,
     last_sequence: u64,
     bytes: u64,
+    /// The size of the queued message that exceeds the limit by itself, or 0.
+    oversized_bytes: u64,
     pub dropped: BTreeMap<&'static str, u64>,
 }
 
@@ -62,7 +66,14 @@ impl Queue {
     /// values.
     pub fn push(&mut self, message: Message, max: usize) {
         self.last_sequence += 1;
-        self.bytes += value_bytes(&message);
+        let bytes = value_bytes(&message);
+        if bytes > BYTES_MAX {
+            if self.oversized_bytes > 0 {
+                return self.count(&message);
+            }
+            self.oversized_bytes = bytes;
+        }
+        self.bytes += bytes;
         let entry = (self.last_sequence, message);
         let (_, is_background) = classify(&entry.1);
         let queue = if is_background { &mut self.background } else { &mut self.foreground };
@@ -71,7 +82,7 @@ impl Queue {
             let oldest = self.background.pop_front().or_else(|| self.foreground.pop_front());
             self.drop_one(oldest);
         }
-        while self.bytes > BYTES_MAX && !self.foreground.is_empty() {
+        while self.bytes - self.oversized_bytes > BYTES_MAX && !self.foreground.is_empty() {
             let oldest = self.foreground.pop_front();
             self.drop_one(oldest);
         }
@@ -79,8 +90,16 @@ impl Queue {
 
     fn drop_one(&mut self, entry: Option<(u64, Message)>) {
         let Some((_, message)) = entry else { return };
-        self.bytes -= value_bytes(&message);
+        self.release(&message);
         self.count(&message);
+    }
+
+    fn release(&mut self, message: &Message) {
+        let bytes = value_bytes(message);
+        self.bytes -= bytes;
+        if bytes > BYTES_MAX {
+            self.oversized_bytes = 0;
+        }
     }
 
     pub fn pop(&mut self) -> Option<Message> {
@@ -92,7 +111,7 @@ impl Queue {
             self.foreground.pop_front()
         };
         let (_, message) = next?;
-        self.bytes -= value_bytes(&message);
+        self.release(&message);
         Some(message)
     }
 
@@ -146,14 +165,15 @@ mod tests {
 
     #[test]
     fn the_size_of_values_is_limited_even_for_few_messages() {
-        let value = Bytes::from(vec![0; 40 << 20]);
+        let value = Bytes::from(vec![0; 129 << 20]);
         let put = |number: u64| {
+            let value = if number < 10 { value.slice(..40 << 20) } else { value.clone() };
             Message::Forward(ForwardMessage::Request {
                 op: OpId(number),
                 request: RequestId(number.into()),
                 key: Key::new(b"b", b"k"),
                 context: Context::default(),
-                value: Value::Data(value.clone()).into(),
+                value: Value::Data(value).into(),
                 needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
                 time_left: Duration::ZERO,
             })
@@ -164,6 +184,8 @@ mod tests {
         assert_eq!(queue.dropped, BTreeMap::from([("forward", 2)]));
         assert_eq!(rest(&mut queue), [gossip(1), put(3), put(4), put(5)]);
         assert_eq!(queue.bytes, 0);
+        [10, 1, 11, 2].into_iter().for_each(|number| queue.push(put(number), 100));
+        assert_eq!(rest(&mut queue), [put(10), put(1), put(2)], "one merged state of any size gets through");
         (1..=5).for_each(|number| queue.push(put(number), 2));
         queue.clear();
         assert_eq!(queue.bytes, 0);

@@ -51,6 +51,10 @@ impl Delete {
         self.context.as_ref().filter(|_| self.preconditions.is_empty())
     }
 
+    pub fn is_conditional(&self) -> bool {
+        !self.preconditions.is_empty()
+    }
+
     pub fn read_op(&self) -> ClientOp {
         ClientOp::Get(self.read)
     }

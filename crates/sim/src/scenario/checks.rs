@@ -57,6 +57,7 @@ impl Scenario {
         check_interval("cluster.replica_timeout", cluster.replica_timeout)?;
         check_nonzero("cluster.hint_bytes_max", cluster.hint_bytes_max)?;
         check_nonzero("cluster.siblings_bytes_max", cluster.siblings_bytes_max.unwrap_or(u64::MAX))?;
+        check_nonzero("cluster.data_type_bytes_max", cluster.data_type_bytes_max.unwrap_or(u64::MAX))?;
         if let Some(target) = cluster.background_latency_target.0 {
             positive("cluster.background_latency_target", target)?;
         }

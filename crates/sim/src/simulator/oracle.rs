@@ -257,7 +257,10 @@ impl Oracle {
             Input::Peer { message: Message::Membership(_), .. } => {}
             Input::Peer { message, .. } => {
                 self.is_serving_peer = true;
-                if let Message::Forward(ForwardMessage::Request { request, .. }) = message {
+                if let Message::Forward(
+                    ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. },
+                ) = message
+                {
                     self.overlap.on_put(snapshot, node, *request);
                 }
             }
@@ -315,7 +318,11 @@ impl Oracle {
             }
             Output::Send {
                 to,
-                message: Message::Forward(ForwardMessage::Request { op, request, key, needs, .. }),
+                message:
+                    Message::Forward(
+                        ForwardMessage::Request { op, request, key, needs, .. }
+                        | ForwardMessage::Offer { op, request, key, needs, .. },
+                    ),
             } => {
                 let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };

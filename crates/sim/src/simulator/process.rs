@@ -1,5 +1,7 @@
 //! Simulates the process of a node: the protocol core, its disk and its clocks.
 
+use std::collections::VecDeque;
+
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::replica::{Change, Update, UpdateError};
@@ -46,6 +48,8 @@ pub(crate) struct Process {
     pub stopped_copy: Option<(u64, Disk)>,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub(super) device: Device,
+    /// The updates that the disk has yet to apply, in order.
+    queued_updates: VecDeque<Ticket>,
     /// The time at which the disk has applied all updates that were submitted so far.
     disk_free_at: u64,
     /// The time of the earliest scheduled timer event since the last start.
@@ -99,6 +103,7 @@ impl Process {
             copies: Vec::new(),
             stopped_copy: None,
             device: Device::default(),
+            queued_updates: VecDeque::new(),
             disk_free_at: 0,
             timer_at: None,
             timer_for: None,
@@ -136,6 +141,12 @@ impl Process {
         self.disk = self.new_disk();
     }
 
+    /// Removes an update from the queue, if at least `ahead` others are before it.
+    fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
+        let at = self.queued_updates.binary_search(&ticket).ok().filter(|at| *at >= ahead)?;
+        self.queued_updates.remove(at)
+    }
+
     pub fn new_disk(&mut self) -> Disk {
         Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions()).with_limits(self.disk.limits)
     }
@@ -166,6 +177,7 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
         past_entries_max: cluster.past_entries_max,
         hint_bytes_max: cluster.hint_bytes_max,
         siblings_bytes_max: cluster.siblings_bytes_max,
+        data_type_bytes_max: cluster.data_type_bytes_max,
         digest_reply_bytes_min: Some(cluster.digest_reply_bytes_min.into()),
         swim_interval: cluster.swim_interval.duration(),
         gossip_interval: cluster.gossip_interval.duration(),
@@ -198,6 +210,7 @@ impl Simulator<'_> {
         let process = &mut self.processes[node as usize];
         let boot = process.disk.next_boot(self.streams.seed(Component::Boot { node, at_ns: self.now }));
         process.starts += 1;
+        process.queued_updates.clear();
         process.device = Device::default();
         process.disk_free_at = 0;
         (process.timer_at, process.timer_for) = (None, None);
@@ -273,6 +286,9 @@ impl Simulator<'_> {
     /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
     #[inline(always)]
     pub(super) fn submit(&mut self, node: u32, request: StorageRequest) {
+        if let StorageOp::Apply { .. } = request.op {
+            self.processes[node as usize].queued_updates.push_back(request.ticket);
+        }
         if self.scenario.disk.device.is_some() {
             return self.enqueue(node, request);
         }
@@ -289,12 +305,16 @@ impl Simulator<'_> {
     }
 
     pub(super) fn on_storage(&mut self, node: u32, start: u32, request: StorageRequest) {
-        let process = &self.processes[node as usize];
+        let process = &mut self.processes[node as usize];
         if process.starts != start || process.node.is_none() {
             return;
         }
         let StorageRequest { ticket, op } = request;
-        let fails = self.fails(node, process.disk_errors.rate_of(&op), classify(&op).1);
+        if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
+            return self.finish_job(node);
+        }
+        let rate = process.disk_errors.rate_of(&op);
+        let fails = self.fails(node, rate, classify(&op).1);
         let completion = match op {
             StorageOp::Apply { key, update } if !fails => {
                 StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
@@ -303,6 +323,15 @@ impl Simulator<'_> {
         };
         self.finish_job(node);
         self.handle(node, Input::Storage(completion));
+    }
+
+    /// Lets an update fail at once, unless it is the one on which the disk hangs. The real store cannot take that one back either.
+    pub(super) fn cancel_update(&mut self, node: u32, start: u32, ticket: Ticket) {
+        let process = &mut self.processes[node as usize];
+        if process.starts == start && process.take_update(ticket, 1).is_some() {
+            let result = Err(StorageError::Failed);
+            self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+        }
     }
 
     /// Decides whether an operation of the disk fails, and counts it if so.

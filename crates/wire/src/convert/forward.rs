@@ -21,10 +21,27 @@ convert! {
                 needs: Needs { n, total: w, homes: pw, sloppy },
             }}
             = {Forward { op, body: Some(ForwardBody::Request(Request {
-                request, key, time_left_ns: time_left, context, w, n, pw, strict, value,
+                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, is_offer: false,
             })) }}
             encode { let strict = !sloppy; }
             decode { let sloppy = !strict; }
+        [op, request, key: "request.key", context: "request.context", value: "request.value",
+            n: "request.n", w: "request.w", pw: "request.pw", time_left]
+            {ForwardMessage::Offer {
+                op, request, key, context, value, time_left,
+                needs: Needs { n, total: w, homes: pw, sloppy },
+            }}
+            = {Forward { op, body: Some(ForwardBody::Request(Request {
+                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, is_offer: true,
+            })) }}
+            encode { let strict = !sloppy; }
+            decode { let sloppy = !strict; }
+        [op, ticket] {ForwardMessage::Ready { op, ticket }} = {Forward { op, body: Some(ForwardBody::Ready(ticket)) }}
+        [op, error] {ForwardMessage::Declined { op, error }} = {Forward { op, body: Some(ForwardBody::Declined(error)) }}
+        [op, ticket, request, key: "proceed.key"] {ForwardMessage::Proceed { op, ticket, request, key }}
+            = {Forward { op, body: Some(ForwardBody::Proceed(schema::Proceed { request, key, ticket })) }}
+        [op, ticket] {ForwardMessage::Withdraw { op, ticket }} = {Forward { op, body: Some(ForwardBody::Withdraw(ticket)) }}
+        [op, dot] {ForwardMessage::Ended { op, dot }} = {Forward { op, body: Some(ForwardBody::Ended(schema::Ended { dot })) }}
         [op] {ForwardMessage::Accepted { op }}
             = {Forward { op, body: Some(ForwardBody::Accepted(NoData {})) }}
         [op, result: "reply.result"] {ForwardMessage::Reply { op, result }}

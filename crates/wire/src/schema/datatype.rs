@@ -113,6 +113,9 @@ schema! {
             TooDeep: uint64 = 3,
             /// The maximum number of deferred removals.
             TooManyDeferred: uint64 = 4,
+            TooLarge(Size) = 5,
         },
     }
+
+    message Size { bytes: uint64 = 1, max: uint64 = 2 }
 }

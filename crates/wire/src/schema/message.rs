@@ -70,8 +70,23 @@ schema! {
 
     message Forward {
         op: fixed64 = 1,
-        body: oneof ForwardBody { Request(Request) = 2, Accepted(NoData) = 3, Reply(Reply) = 4 },
+        body: oneof ForwardBody {
+            Request(Request) = 2,
+            Accepted(NoData) = 3,
+            Reply(Reply) = 4,
+            /// The ticket. Earlier releases never get this or a later variant, because they neither make nor answer offers.
+            Ready: fixed64 = 5,
+            Declined(ClientError) = 6,
+            Proceed(Proceed) = 7,
+            /// The ticket.
+            Withdraw: fixed64 = 8,
+            Ended(Ended) = 9,
+        },
     }
+
+    message Proceed { request: flat(1, 2) Halves12, key: Option<Key> = 3, ticket: fixed64 = 4 }
+
+    message Ended { dot: Option<Dot> = 1 }
 
     message Request {
         request: flat(1, 2) Halves12,
@@ -85,6 +100,8 @@ schema! {
         pw: uint32 = 10,
         /// This is true if fallbacks must not take the place of homes.
         strict: bool = 11,
+        /// This is true if the receiver must wait for `Proceed`. Earlier releases ignore it.
+        is_offer: bool = 14,
         value: oneof PutValue {
             Data: bytes = 8,
             Tombstone(NoData) = 9,

@@ -43,6 +43,7 @@ schema! {
         not_healing: uint32 = 35,
         digest_reply_bytes_min: optional uint64 = 36,
         background_pause_factor: uint32 = 37,
+        data_type_bytes_max: optional uint64 = 40,
     }
 
     message NodeShare { node: fixed64 = 1, share: Option<Share> = 2 }

@@ -81,6 +81,45 @@ impl Slots {
         others.map(|slot| (slot.node, (slot.node != slot.home).then_some(slot.home))).collect()
     }
 
+    /// Adds those of `nodes` as fallbacks that this put does not know yet.
+    pub fn add_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
+        for &node in nodes {
+            if node != me && !self.is_home(node) && !self.was_asked(node) && !self.fallbacks.contains(&node) {
+                self.fallbacks.push(node);
+            }
+        }
+    }
+
+    /// Returns the available nodes that could still add a vote, as [`Self::writes_to_send`] does. These are the homes that have
+    /// not voted. For a slot without any vote, they are also the fallbacks that were asked for it, and one more.
+    pub fn writes_to_repeat(
+        &mut self,
+        me: NodeId,
+        suspected: impl Fn(NodeId) -> bool,
+    ) -> Vec<(NodeId, Option<NodeId>)> {
+        let mut writes = Vec::new();
+        for at in 0..self.slots.len() {
+            let Slot { home, voter, is_settled, .. } = self.slots[at];
+            if voter == Some(home) || !is_settled {
+                continue;
+            }
+            if home != me && !suspected(home) {
+                writes.push((home, None));
+                if !self.was_asked(home) {
+                    self.nodes_asked.push((home, home));
+                }
+            }
+            if voter.is_none() {
+                let further = self.take_fallback(&suspected);
+                self.nodes_asked.extend(further.map(|fallback| (fallback, home)));
+                let fallbacks = self.nodes_asked.iter().filter(|(node, of)| *of == home && *node != home);
+                let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
+                writes.extend(available.map(|(node, _)| (*node, Some(home))));
+            }
+        }
+        writes
+    }
+
     /// Returns `Some` if `node` still has to store the write. It contains the home for which `node` must store a hint,
     /// if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {
@@ -392,6 +431,23 @@ mod tests {
         assert_eq!(votes(&slots), [1, 0], "for n3");
         slots.assign_vote(NodeId(3));
         assert_eq!(votes(&slots), [0, 0]);
+    }
+
+    #[test]
+    fn nodes_that_are_back_get_the_write_again() {
+        let (mut slots, _) = Slots::choose(NodeId(1), &list(4, 3), true, |node| node.0 != 1);
+        slots.assign_vote(NodeId(1));
+        slots.record_stored(NodeId(1));
+        assert_eq!(
+            slots.writes_to_repeat(NodeId(1), |_| false),
+            [],
+            "the first writes may still be answered"
+        );
+        [2, 3].into_iter().for_each(|home| slots.record_local_hint(NodeId(home)));
+        assert_eq!(slots.writes_to_repeat(NodeId(1), |_| true), []);
+        let writes = slots.writes_to_repeat(NodeId(1), |node| node.0 == 2);
+        assert_eq!(writes, [(NodeId(4), Some(NodeId(2))), (NodeId(3), None)]);
+        assert_eq!(slots.assign_vote(NodeId(4)), Some((None, HomeSet::First)));
     }
 
     #[test]

@@ -5,20 +5,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::datatype::MergedValue;
+use crate::datatype::{MergedValue, Mutation, Op};
 use crate::flaw::Flaw;
-use crate::id::RequestId;
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Dot, Policy, Value, Version, VersionVector, pruned};
+use crate::version::{Actor, Context, Dot, Policy, Value, Version, VersionVector, pruned, pruned_by_counter};
 
 impl Record {
-    /// Returns the dot of a request that was coordinated before: the record contains its version, or knows the dot
-    /// `made`.
-    pub(super) fn existing_dot(&self, request: RequestId, made: Option<Dot>) -> Option<Dot> {
-        let is_known = |made: &Dot| self.siblings.counter(made.actor) >= made.counter;
-        self.siblings.by_request(request).map(|version| version.dot).or(made.filter(is_known))
-    }
-
     /// Issues a dot for `write`, and adds the write to the record. It returns the dot. The dot belongs to the actor
     /// `mint` if the record has no actor that may continue, for example because that actor is from a boot before
     /// `continuous_since`.
@@ -76,8 +68,11 @@ impl Record {
         if seen.entries().len() <= entries_max || self.siblings.versions().iter().any(is_data_type) {
             return seen;
         }
-        let parents: Vec<Actor> = self.siblings.versions().iter().map(|version| version.dot.actor).collect();
-        pruned(&seen, &parents, entries_max)
+        pruned(&seen, &self.actors(), entries_max)
+    }
+
+    fn actors(&self) -> Vec<Actor> {
+        self.siblings.versions().iter().map(|version| version.dot.actor).collect()
     }
 
     /// Checks whether `write` was forwarded, and a stored version is as late as the write, or later. The client of the
@@ -124,8 +119,21 @@ impl Record {
         &mut self,
         write: &'a Write,
         mint: Actor,
+        past_entries_max: usize,
         flaw: Option<Flaw>,
     ) -> Cow<'a, Write> {
+        if flaw == Some(Flaw::PruneNewestActor) {
+            let past = pruned_by_counter(&write.context.0, &self.actors(), past_entries_max);
+            let context = Context(past.with_latest(write.context.0.latest()));
+            return Cow::Owned(Write { context, ..write.clone() });
+        }
+        if flaw == Some(Flaw::AssignmentIgnoresContext)
+            && let WriteContent::Changed(mutation) = &write.value
+            && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
+        {
+            let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
+            return Cow::Owned(Write { value, ..write.clone() });
+        }
         if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
             self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
         }

@@ -4,11 +4,12 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use super::limits::check_growth;
 use super::{Record, Write};
 use crate::datatype::Refusal;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
-use crate::version::{Actor, Digest, Dot, Policy, SIBLINGS_MAX, Siblings};
+use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -53,7 +54,8 @@ pub enum Update {
     /// record as missing. If the record can be read again by now, the state is merged into it.
     Salvage { siblings: Siblings, policy: Policy },
     /// The store must apply an [`Update::Coordinate`], unless it leaves siblings that take more than
-    /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`] siblings, and more than before.
+    /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, and more than before. For a
+    /// change of a data type, `siblings_bytes_max` limits the size of the resulting value instead.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
 }
 
@@ -122,8 +124,8 @@ impl Update {
                 policy,
                 flaw,
             } => {
-                let write = &*record.apply_planted_bugs(write, *mint, *flaw);
-                dot = match record.existing_dot(write.request, *made) {
+                let write = &*record.apply_planted_bugs(write, *mint, *past_entries_max as usize, *flaw);
+                dot = match write.dot_in(&record.siblings, *made) {
                     None => {
                         let actors = (*mint, *continuous_since);
                         Some(record.coordinate(write, actors, *past_entries_max as usize, *policy)?)
@@ -160,14 +162,10 @@ impl Update {
                 is_kept = record != Record::default();
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {
+                let record_before = record;
                 let (record, change) = coordinate.apply(stored)?;
-                let (count, bytes) = stored.map_or((0, 0), |Record { siblings, .. }| {
-                    (siblings.versions().len(), siblings.value_bytes())
-                });
-                if change.siblings.outgrows(bytes, *siblings_bytes_max)
-                    || change.siblings.outnumbers(count, SIBLINGS_MAX)
-                {
-                    return Err(UpdateError::SiblingsTooLarge { bytes });
+                if let Some(write) = coordinate.write() {
+                    check_growth(write, &record_before.siblings, &change.siblings, *siblings_bytes_max)?;
                 }
                 return Ok((record, change));
             }

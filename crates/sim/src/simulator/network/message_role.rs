@@ -62,7 +62,14 @@ fn replica(message: &ReplicaMessage) -> (u8, Role) {
 
 fn forward(message: &ForwardMessage) -> (u8, Role) {
     match message {
-        ForwardMessage::Request { op, key, .. } => (20, Role::Request(*op, Subject::key(key))),
+        ForwardMessage::Request { op, key, .. } | ForwardMessage::Offer { op, key, .. } => {
+            (20, Role::Request(*op, Subject::key(key)))
+        }
+        ForwardMessage::Ready { op, .. } => (23, Role::PartialReply(*op)),
+        ForwardMessage::Declined { op, .. } => (24, Role::FinalReply(*op)),
+        ForwardMessage::Proceed { op, key, .. } => (25, Role::Request(*op, Subject::key(key))),
+        ForwardMessage::Withdraw { .. } => (26, Role::OneWay),
+        ForwardMessage::Ended { op, .. } => (27, Role::FinalReply(*op)),
         ForwardMessage::Accepted { op } => (21, Role::PartialReply(*op)),
         ForwardMessage::Reply { op, .. } => (22, Role::FinalReply(*op)),
     }

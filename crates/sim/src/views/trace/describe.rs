@@ -45,7 +45,9 @@ impl Operations {
             }
         }
         let request = match message {
-            Message::Forward(ForwardMessage::Request { request, .. }) => Some(*request),
+            Message::Forward(
+                ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. },
+            ) => Some(*request),
             _ => None,
         };
         let (from, to, outcome) = (Lane::Node(from), Lane::Node(to), MessageOutcome::UnderWay(None));
@@ -323,7 +325,8 @@ fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
 
 fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
     match message {
-        ForwardMessage::Request { request, key, value: written, .. } => {
+        ForwardMessage::Request { request, key, value: written, .. }
+        | ForwardMessage::Offer { request, key, value: written, .. } => {
             let write = truth.of_request(*request).map(|write| format!("{write}: ")).unwrap_or_default();
             let written = match written {
                 WriteContent::Value(written) => value(written, truth),
@@ -333,6 +336,11 @@ fn forward(message: &ForwardMessage, truth: &Truth) -> Summary {
             };
             ("forward", vec![key.clone()], format!("{write}{written}"))
         }
+        ForwardMessage::Ready { .. } => ("forward-ready", Vec::new(), String::new()),
+        ForwardMessage::Declined { error, .. } => ("forward-declined", Vec::new(), error.to_string()),
+        ForwardMessage::Proceed { key, .. } => ("forward-proceed", vec![key.clone()], String::new()),
+        ForwardMessage::Withdraw { .. } => ("forward-withdraw", Vec::new(), String::new()),
+        ForwardMessage::Ended { .. } => ("forward-ended", Vec::new(), String::new()),
         ForwardMessage::Accepted { .. } => ("forward-accepted", Vec::new(), String::new()),
         ForwardMessage::Reply { result, .. } => ("forward-reply", Vec::new(), response(result, truth).1),
     }

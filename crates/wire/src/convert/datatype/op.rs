@@ -71,6 +71,8 @@ convert! {
             = {schema::Refusal { kind: Some(RefusalKind::TooDeep(max)) }}
         [max: "refusal.max"] {Refusal::TooManyDeferred { max }}
             = {schema::Refusal { kind: Some(RefusalKind::TooManyDeferred(max)) }}
+        [bytes, max] {Refusal::TooLarge { bytes, max }}
+            = {schema::Refusal { kind: Some(RefusalKind::TooLarge(schema::Size { bytes, max })) }}
         unknown { schema::Refusal { kind: None } => unknown("refusal.kind") }
     }
 }

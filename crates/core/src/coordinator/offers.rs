@@ -1,0 +1,51 @@
+//! Holds the puts that other nodes have offered to this one, until they let it proceed ([`forward`](super::forward)).
+//!
+//! Each offer gets a new ticket, which is good for one put. So no repeated or late message makes this node execute a put
+//! twice, and after a restart it executes none that was offered before.
+
+use alloc::collections::BTreeMap;
+
+use super::Caller;
+use super::put::PutRequest;
+use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
+use crate::deadlines::Timer;
+use crate::id::{NodeId, OpId};
+use crate::message::{ForwardMessage, Message};
+
+#[derive(Debug, Default)]
+pub(crate) struct Offers {
+    by_ticket: BTreeMap<OpId, (Caller, PutRequest)>,
+    value_bytes: u64,
+}
+
+impl Offers {
+    pub fn waiting(&self) -> usize {
+        self.by_ticket.len()
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.value_bytes < WAITING_VALUE_BYTES_MAX
+    }
+
+    /// Holds the put until its time is up, and tells the node `from` that this node is ready.
+    pub fn add(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
+        let ticket = cx.next_op();
+        cx.arm(put.expires_at, Timer::Offer(ticket));
+        self.value_bytes += put.write.value.value_bytes();
+        self.by_ticket.insert(ticket, (Caller::Peer { node: from, op }, put));
+        cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
+    }
+
+    /// Uses up a ticket of `caller`, and returns its put.
+    pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
+        self.by_ticket.get(&ticket).filter(|(owner, _)| *owner == caller)?;
+        self.remove(cx, ticket)
+    }
+
+    pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {
+        let (_, put) = self.by_ticket.remove(&ticket)?;
+        cx.disarm(put.expires_at, Timer::Offer(ticket));
+        self.value_bytes -= put.write.value.value_bytes();
+        Some(put)
+    }
+}

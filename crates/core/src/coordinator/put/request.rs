@@ -1,0 +1,95 @@
+//! Defines a put as its client has asked for it, and the update that it becomes.
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+
+use crate::boundary::ClientError;
+use crate::coordinator::quorum::Needs;
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::NodeId;
+use crate::key::Key;
+use crate::replica::{Update, Write, WriteContent};
+use crate::time::Instant;
+use crate::version::{Dot, Policy};
+
+/// A put whose options were checked.
+#[derive(Clone, Debug)]
+pub(crate) struct PutRequest {
+    pub key: Key,
+    pub write: Arc<Write>,
+    pub needs: Needs,
+    pub expires_at: Instant,
+    /// This is true if another node has not answered an offer of the put. A node of an earlier release may have executed it.
+    pub may_be_done: bool,
+    /// This is true if the local data type has refused the change before, and the node has read the key since.
+    pub was_refused: bool,
+    /// This is true if this node coordinates the put only when no other node does. It then waits for its store.
+    pub is_last_resort: bool,
+}
+
+impl PutRequest {
+    pub fn new(key: Key, write: Arc<Write>, needs: Needs, expires_at: Instant) -> Self {
+        Self { key, write, needs, expires_at, may_be_done: false, was_refused: false, is_last_resort: false }
+    }
+
+    /// Returns the error for a put whose outcome is unknown.
+    pub fn timeout(&self) -> ClientError {
+        ClientError::Timeout { needed: self.needs.total, got: 0 }
+    }
+
+    /// Returns `error`, unless it would wrongly tell the client that nothing was done. The client would not check the key then.
+    pub fn unless_in_doubt(&self, error: ClientError) -> ClientError {
+        let is_open = matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. });
+        if self.may_be_done && !is_open { self.timeout() } else { error }
+    }
+
+    /// Returns the update that issues the dot, within the limits for the size of a key. `made` is the dot of an earlier
+    /// attempt, and `owed` the home for which this node stores a hint.
+    pub(super) fn update(
+        &self,
+        cx: &mut Cx,
+        made: Option<Dot>,
+        owed: Option<NodeId>,
+        policy: Policy,
+    ) -> Update {
+        let coordinate = Update::Coordinate {
+            write: Arc::clone(&self.write),
+            made,
+            mint: cx.mint_actor(),
+            continuous_since: cx.env.continuous_since(),
+            past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
+            owed,
+            policy,
+            flaw: cx.env.config.flaw,
+        };
+        let bytes_max = match self.write.value {
+            WriteContent::Value(_) => cx.env.config.siblings_bytes_max,
+            WriteContent::Changed(_) if cx.has(Flaw::DataTypeWithoutLimit) => None,
+            WriteContent::Changed(_) => cx.env.config.data_type_bytes_max,
+        };
+        match bytes_max {
+            Some(max) => {
+                Update::CoordinateWithin { siblings_bytes_max: max, coordinate: Box::new(coordinate) }
+            }
+            None => coordinate,
+        }
+    }
+}
+
+/// Returns the maximum number of entries in the past of a write. If the bucket type has a data type, a plain write or a
+/// delete keeps its whole past, even if there is no value left to replace. Otherwise, a second delete could forget
+/// versions that the first one has replaced, and an old copy could bring them back. A tombstone does not show what kind
+/// of value it has replaced, so the bucket type decides.
+///
+/// A change of a data type also keeps its whole past. Otherwise, an old copy could bring back the elements of a deleted
+/// HyperLogLog or gset, because these have no dots. The clock in the value has the same entries, and is never pruned
+/// either.
+fn past_entries_max(cx: &Cx, key: &Key, value: &WriteContent) -> u32 {
+    let of_type = cx.env.cluster.props_of_type(key.bucket_type());
+    let is_of_data_type = of_type.is_some_and(|props| props.datatype.is_some());
+    match value {
+        WriteContent::Value(_) if !is_of_data_type => cx.env.config.past_entries_max,
+        WriteContent::Value(_) | WriteContent::Changed(_) => u32::MAX,
+    }
+}

@@ -1,0 +1,306 @@
+//! Defines the state of one put on its coordinator: who waits for it, and which nodes hold the write.
+
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use super::slots::Slots;
+use super::{PutRequest, answer_caller};
+use crate::boundary::{Answer, ClientError, Event, QuorumKind};
+use crate::coordinator::Caller;
+use crate::coordinator::quorum::{HomeSet, Role, Tally};
+use crate::cx::Cx;
+use crate::deadlines::Timer;
+use crate::flaw::Flaw;
+use crate::id::{NodeId, OpId, RequestId};
+use crate::message::{ForwardMessage, Message};
+use crate::pending_storage::Waiter;
+use crate::replica::{Update, transfer_time};
+use crate::ring::RingVersion;
+use crate::storage::Ticket;
+use crate::time::Instant;
+use crate::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings};
+
+/// The maximum number of callers that wait for one put: the first client, and its repetitions through other nodes.
+const CALLERS_MAX: usize = 64;
+
+#[derive(Debug)]
+pub(super) struct Put {
+    /// The request is kept, so that another node can coordinate it if the disk of this node fails.
+    pub request: PutRequest,
+    /// The result of [`Write::identity`](crate::replica::Write::identity).
+    pub identity: RequestId,
+    pub policy: Policy,
+    /// The ring version that determined the homes.
+    pub ring: RingVersion,
+    /// The senders of the put that have not got a response yet.
+    pub callers: Vec<WaitingCaller>,
+    pub tally: Tally,
+    pub slots: Slots,
+    /// The dot that an earlier attempt of the same request has issued.
+    pub earlier_dot: Option<Dot>,
+    /// The ticket of the update that issues the dot.
+    pub ticket: Option<Ticket>,
+    /// This is true if the driver was asked to cancel that update.
+    pub is_stalled: bool,
+    /// The state to send to the other nodes, and the dot of the write, once the write has one.
+    pub new_state: Option<(Siblings, Option<Dot>)>,
+    pub started_at: Instant,
+    /// The time at which the latest writes were sent to other nodes.
+    pub sent_at: Instant,
+    /// The earliest time for sending the state again, and the pause before it, which doubles each time.
+    repetition: (Instant, Duration),
+    pub timer_at: Instant,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct WaitingCaller {
+    pub caller: Caller,
+    pub expires_at: Instant,
+}
+
+impl Put {
+    /// Chooses the nodes that must store the write. The function also returns the home for which this node must store a hint.
+    pub fn new(
+        cx: &Cx,
+        request: PutRequest,
+        identity: RequestId,
+        callers: Vec<WaitingCaller>,
+        earlier_dot: Option<Dot>,
+    ) -> (Self, Option<NodeId>) {
+        let (needs, now) = (request.needs, cx.time());
+        let placement = cx.placement(&request.key, needs.n);
+        let (slots, hint_home) =
+            Slots::choose(cx.me(), &placement, needs.sloppy, |node| cx.env.is_unavailable(node));
+        let put = Self {
+            identity,
+            policy: cx.policy(&request.key),
+            ring: cx.env.cluster.ring.version(),
+            callers,
+            tally: if placement.joint.is_some() { Tally::joint(needs) } else { Tally::new(needs) },
+            slots,
+            earlier_dot,
+            ticket: None,
+            is_stalled: false,
+            new_state: None,
+            started_at: now,
+            sent_at: now,
+            repetition: (now, Duration::ZERO),
+            timer_at: now,
+            request,
+        };
+        (put, hint_home)
+    }
+
+    /// Returns the dot of the write. If this attempt has issued none, because the disk failed, an earlier one may have.
+    pub fn dot(&self) -> Option<Dot> {
+        self.new_state.as_ref().and_then(|(_, dot)| *dot).or(self.earlier_dot)
+    }
+
+    pub fn send_state(&mut self, cx: &mut Cx, op: OpId, state: (Siblings, Option<Dot>)) {
+        let pause = 2 * cx.env.config.replica_timeout + transfer_time(state.0.value_bytes());
+        (self.new_state, self.sent_at, self.repetition) =
+            (Some(state), cx.time(), (cx.time() + pause, pause));
+        for (node, hint_home) in self.slots.writes_to_send(cx.me()) {
+            if cx.has(Flaw::ForwardRawPut) && self.slots.is_in_second_set_only(node) {
+                self.forward_write(cx, op, node);
+            }
+            self.send(cx, op, node, hint_home);
+        }
+        self.replace_unavailable_homes(cx, op);
+        self.rearm(cx, op, cx.time() + cx.env.config.replica_timeout);
+    }
+
+    /// Sends the state to the available nodes that could still give a vote, while callers wait. A message may have been lost,
+    /// or a node may have come back.
+    pub fn send_again(&mut self, cx: &mut Cx, op: OpId) {
+        let (due_at, pause) = self.repetition;
+        if self.callers.is_empty() || cx.time() < due_at {
+            return;
+        }
+        if self.request.needs.sloppy {
+            let list = cx.placement(&self.request.key, self.request.needs.n).list;
+            self.slots.add_fallbacks(cx.me(), list.fallbacks());
+        }
+        let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
+        if !writes.is_empty() {
+            let pause = pause.max((2 * pause).min(cx.env.config.request_timeout));
+            self.repetition = (cx.time() + pause, pause);
+        }
+        for (node, hint_home) in writes {
+            self.send(cx, op, node, hint_home);
+        }
+    }
+
+    /// Returns whether an earlier attempt or another coordinator may have executed the put.
+    pub fn is_in_doubt(&self) -> bool {
+        self.earlier_dot.is_some() || self.request.may_be_done
+    }
+
+    /// Returns whether enough nodes durably hold the write, in every set of homes.
+    pub fn is_met(&self) -> bool {
+        if !self.request.needs.sloppy {
+            return self.tally.is_met();
+        }
+        let [first, second] =
+            [HomeSet::First, HomeSet::Second].map(|set| self.slots.votes_from_other_set(set));
+        self.tally.is_met_with(first, second)
+    }
+
+    pub fn report_large_siblings(&self, cx: &mut Cx) {
+        /// The event is reported when the siblings exceed one of their limits divided by this number.
+        const REPORT_DIVISOR: u8 = 4;
+        let Some((siblings, _)) = &self.new_state else { return };
+        if let Some(max) = cx.env.config.siblings_bytes_max
+            && (siblings.outgrows(0, max / u64::from(REPORT_DIVISOR))
+                || siblings.outnumbers(0, SIBLINGS_MAX / usize::from(REPORT_DIVISOR)))
+        {
+            let bytes = siblings.value_bytes();
+            cx.event(Event::SiblingsLarge { key: self.request.key.clone(), bytes });
+        }
+    }
+
+    pub fn timeout(&self) -> ClientError {
+        let (_, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        ClientError::Timeout { needed, got }
+    }
+
+    /// Waits for a store that has not applied the write yet. If the store hangs and another node could coordinate the put, the
+    /// driver is asked to cancel the update. Only a planted bug returns requests.
+    pub fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
+        self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
+        if self.is_stalled
+            || self.request.is_last_resort
+            || self.callers.is_empty()
+            || !cx.storage_is_stalled()
+        {
+            return Vec::new();
+        }
+        let list = cx.preference_list(&self.request.key, self.request.needs.n);
+        let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
+        let Some(ticket) = self.ticket.filter(|_| list.nodes().iter().any(is_available)) else {
+            return Vec::new();
+        };
+        if cx.has(Flaw::HungDiskPassesPutOn) {
+            return self.take_callers(|_| true);
+        }
+        self.is_stalled = true;
+        cx.event(Event::StoreStalled { ticket });
+        Vec::new()
+    }
+
+    /// Removes the selected callers, and returns a request for each of them.
+    pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
+        let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
+        let request = |expires_at| PutRequest { expires_at, ..self.request.clone() };
+        taken.map(|waiting| (waiting.caller, request(waiting.expires_at))).collect()
+    }
+
+    /// Adds a caller, or refuses it beyond [`CALLERS_MAX`], so that a client that repeats its request cannot fill the
+    /// memory.
+    pub fn add_caller(&mut self, cx: &mut Cx, op: OpId, waiting: WaitingCaller) {
+        if self.callers.len() < CALLERS_MAX {
+            self.callers.push(waiting);
+            self.rearm(cx, op, self.timer_at);
+        } else {
+            answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit: CALLERS_MAX as u32 }));
+        }
+    }
+
+    pub fn expire_callers(&mut self, cx: &mut Cx) {
+        let now = cx.time();
+        for waiting in self.callers.extract_if(.., |waiting| waiting.expires_at <= now) {
+            answer_caller(cx, waiting.caller, Err(self.tally.timeout(QuorumKind::W, QuorumKind::Pw)));
+        }
+    }
+
+    pub fn count_copy(&mut self, me: NodeId, node: NodeId) {
+        let role = if self.slots.is_home(node) { Role::Home } else { Role::Fallback };
+        if let Some((replaced, sets)) = self.slots.assign_vote(node) {
+            if let Some(fallback) = replaced {
+                self.tally.withdraw_vote(fallback);
+            }
+            self.tally.add_vote_in(node, role, sets);
+            // If a home has replaced the vote of this node, this node can vote for another home.
+            self.count_hinted_copy(me);
+        }
+    }
+
+    /// Counts the copy on this node, which is not a home, if it has a hint for a home that no other node has voted for.
+    pub fn count_hinted_copy(&mut self, me: NodeId) {
+        if self.request.needs.sloppy
+            && let Some(sets) = self.slots.assign_coordinator_vote(me)
+        {
+            self.tally.add_vote_in(me, Role::Fallback, sets);
+        }
+    }
+
+    pub fn send(&self, cx: &mut Cx, op: OpId, to: NodeId, hint_home: Option<NodeId>) {
+        let Some((siblings, _)) = &self.new_state else { return };
+        cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
+    }
+
+    /// Asks `node` to execute the client's write again. Only a planted bug does this.
+    fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
+        let Some((siblings, _)) = &self.new_state else { return };
+        let PutRequest { key, write, expires_at, .. } = &self.request;
+        let Some(version) = siblings.by_request(write.request) else { return };
+        let request = ForwardMessage::Request {
+            op,
+            request: write.request,
+            key: key.clone(),
+            context: Context(version.past.clone()),
+            value: version.value.clone().into(),
+            needs: self.tally.needs(),
+            time_left: expires_at.since(cx.time()),
+        };
+        cx.send(node, Message::Forward(request));
+    }
+
+    /// Replaces `node`, which does not store the write. For each home concerned, the next fallback stores the write
+    /// with a hint. If no fallback is left, this node stores the hint.
+    pub fn replace_node(&mut self, cx: &mut Cx, op: OpId, node: NodeId) {
+        for home in self.slots.homes_waiting_for(node) {
+            let suspected = |node| cx.env.is_unavailable(node);
+            let key = &self.request.key;
+            match self.slots.next_fallback(cx.env.config.node, home, suspected) {
+                Some(fallback) => self.send(cx, op, fallback, Some(home)),
+                None if !cx.may_store_hint(home, key) => self.slots.record_missing_hint(home),
+                None => cx.apply(key.clone(), Update::Owe { home }, Waiter::PutHint { op, home }),
+            }
+        }
+    }
+
+    /// While ownership moves, the function stores hints for unavailable homes at once if no fallback is left. Homes of
+    /// the other set can then have their votes, so the client does not have to wait for a timeout.
+    fn replace_unavailable_homes(&mut self, cx: &mut Cx, op: OpId) {
+        if !self.request.needs.sloppy || !self.tally.is_joint() {
+            return;
+        }
+        for node in self.slots.pending_nodes(cx.me()) {
+            if cx.env.is_unavailable(node) {
+                self.replace_node(cx, op, node);
+            }
+        }
+    }
+
+    /// Sends the write without a hint to fallbacks that have refused it with a hint, if W cannot be met otherwise. Their
+    /// hints for the home take too much space. They hand the record over to all homes instead.
+    pub fn send_without_hints(&mut self, cx: &mut Cx, op: OpId) {
+        while let Some(fallback) = self.slots.next_without_hint(self.request.needs.total) {
+            self.send(cx, op, fallback, None);
+        }
+    }
+
+    /// Arms the timer for `at`, or for the time limit of a caller if that is earlier.
+    pub fn rearm(&mut self, cx: &mut Cx, op: OpId, at: Instant) {
+        cx.disarm(self.timer_at, Timer::Put(op));
+        self.timer_at = self.callers.iter().map(|waiting| waiting.expires_at).fold(at, Instant::min);
+        cx.arm(self.timer_at, Timer::Put(op));
+    }
+
+    pub fn respond(&mut self, cx: &mut Cx, result: &Result<Answer, ClientError>) {
+        for waiting in self.callers.drain(..) {
+            answer_caller(cx, waiting.caller, result.clone());
+        }
+    }
+}

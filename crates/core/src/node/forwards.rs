@@ -1,0 +1,104 @@
+//! Passes the messages about forwarded puts to the node that forwards, or to the one that coordinates.
+
+use alloc::sync::Arc;
+
+use super::Machines;
+use crate::boundary::ClientError;
+use crate::coordinator::{Caller, PutRequest, answer_caller};
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::{NodeId, OpId, RequestId};
+use crate::key::Key;
+use crate::message::{ForwardMessage, Message};
+use crate::replica::{Write, WriteContent};
+use crate::time::WallTime;
+use crate::version::Context;
+
+impl Machines {
+    pub(super) fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {
+        let is_offer = matches!(message, ForwardMessage::Offer { .. });
+        match message {
+            ForwardMessage::Offer { op, request, key, context, value, needs, time_left }
+            | ForwardMessage::Request { op, request, key, context, value, needs, time_left } => {
+                let write = Arc::new(forwarded_write(cx, request, context, value));
+                let put = PutRequest::new(key, write, needs, cx.expiry(time_left));
+                let caller = Caller::Peer { node: from, op };
+                match (self.check_forwarded_put(cx, &put), is_offer) {
+                    (Ok(()), true) => self.offers.add(cx, from, op, put),
+                    (Err(error), true) => {
+                        cx.send(from, Message::Forward(ForwardMessage::Declined { op, error }));
+                    }
+                    (Ok(()), false) => {
+                        cx.send(from, Message::Forward(ForwardMessage::Accepted { op }));
+                        self.puts.start(cx, caller, put);
+                    }
+                    (Err(error), false) => answer_caller(cx, caller, Err(error)),
+                }
+            }
+            ForwardMessage::Proceed { op, ticket, request, key } => {
+                self.on_proceed(cx, (from, op), ticket, request, &key);
+            }
+            ForwardMessage::Withdraw { op, ticket } => {
+                self.offers.take(cx, Caller::Peer { node: from, op }, ticket);
+            }
+            ForwardMessage::Ready { op, ticket } => self.forwards.on_ready(cx, from, op, ticket),
+            ForwardMessage::Accepted { op } => self.forwards.on_accepted(cx, from, op),
+            ForwardMessage::Ended { op, dot } => self.forwards.on_ended(cx, from, op, dot),
+            ForwardMessage::Declined { op, error } => {
+                let returned_put = self.forwards.on_declined(cx, from, op, error);
+                self.coordinate_returned_put(cx, returned_put);
+            }
+            ForwardMessage::Reply { op, result } => {
+                let returned_put = self.forwards.on_reply(cx, from, op, result);
+                self.coordinate_returned_put(cx, returned_put);
+            }
+        }
+    }
+
+    /// Executes an offered put. If the ticket is used up, the sender wants to know what has become of the put.
+    fn on_proceed(
+        &mut self,
+        cx: &mut Cx,
+        (from, op): (NodeId, OpId),
+        ticket: OpId,
+        identity: RequestId,
+        key: &Key,
+    ) {
+        let caller = Caller::Peer { node: from, op };
+        if let Some(put) = self.offers.take(cx, caller, ticket) {
+            if !self.gossip.serves(cx.env) {
+                return answer_caller(cx, caller, Err(ClientError::NotAMember));
+            }
+            cx.env.waiting_forwarders.insert((from, op));
+            return self.puts.start(cx, caller, put);
+        }
+        let message = if cx.env.waiting_forwarders.contains(&(from, op)) {
+            ForwardMessage::Accepted { op }
+        } else {
+            self.puts.recall(op, identity, key)
+        };
+        cx.send(from, Message::Forward(message));
+    }
+
+    fn check_forwarded_put(&self, cx: &Cx, put: &PutRequest) -> Result<(), ClientError> {
+        if !self.gossip.serves(cx.env) {
+            return Err(ClientError::NotAMember);
+        }
+        self.admit(cx)?;
+        if !self.may_coordinate(cx, put) || !self.offers.has_room() {
+            return Err(cx.too_many_values());
+        }
+        put.needs.validate(&cx.env.config)?;
+        Ok(Self::check_data_type(cx, put)?)
+    }
+}
+
+/// The write keeps the time that it has on the forwarding node.
+fn forwarded_write(cx: &Cx, request: RequestId, context: Context, value: WriteContent) -> Write {
+    if cx.has(Flaw::LateForwardIsNew) {
+        let context = Context(context.0.with_latest(WallTime::default()));
+        return Write { request, context, value, written_at: cx.now.wall };
+    }
+    let written_at = context.forwarded_time().unwrap_or(cx.now.wall);
+    Write { request, context, value, written_at }
+}

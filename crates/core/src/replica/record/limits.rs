@@ -1,0 +1,44 @@
+//! Limits the growth of a key by the writes of clients.
+//!
+//! A merge must never fail, because both sides may hold acknowledged writes. So only a coordinator checks these limits, and a
+//! record has room for many times as much. A write that does not make the key larger is always accepted: it is the way back.
+
+use super::{UpdateError, Write, WriteContent};
+use crate::datatype::{Kind, MergedValue, Refusal};
+use crate::version::{SIBLINGS_MAX, Siblings, Value};
+
+/// The maximum number of entries in the pasts of all siblings together. Only contexts of other keys add so many.
+const PAST_ENTRIES_MAX: usize = 1 << 17;
+
+/// Checks the state that `write` leaves, against `bytes_max` and the state before.
+pub(super) fn check_growth(
+    write: &Write,
+    before: &Siblings,
+    after: &Siblings,
+    bytes_max: u64,
+) -> Result<(), UpdateError> {
+    if let WriteContent::Changed(mutation) = &write.value {
+        return check_data_type(mutation.op.kind(), before, after, bytes_max).map_err(UpdateError::Mutation);
+    }
+    let (count, bytes) = (before.versions().len(), before.value_bytes());
+    // The past of a write that replaces all siblings has their entries, and their dots.
+    let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
+    if after.outgrows(bytes, bytes_max) || after.outnumbers(count, SIBLINGS_MAX) || has_long_pasts {
+        return Err(UpdateError::SiblingsTooLarge { bytes });
+    }
+    Ok(())
+}
+
+fn check_data_type(kind: Kind, before: &Siblings, after: &Siblings, max: u64) -> Result<(), Refusal> {
+    let sizes = after.versions().iter().filter_map(|version| match &version.value {
+        Value::DataType(value) if value.kind() == kind => Some(value.size_bytes()),
+        _ => None,
+    });
+    let bytes = sizes.max().unwrap_or(0);
+    let bytes_before = || MergedValue::of(before, kind).value.map_or(0, |value| value.size_bytes());
+    if bytes > max && bytes > bytes_before() { Err(Refusal::TooLarge { bytes, max }) } else { Ok(()) }
+}
+
+fn past_entries(state: &Siblings) -> usize {
+    state.versions().iter().map(|version| version.past.entries().len()).sum()
+}
