@@ -40,6 +40,12 @@ bench-background seconds="40":
 ci:
     .ci/run
 
+# Run CI, and then the checks that take too long for it: 20,000 seeds of the swarm, and its digests as wasm32.
+ci-full:
+    .ci/run
+    cargo run --release --locked -- fuzz --seeds 0..20000
+    ci/wasm.sh
+
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:
     cargo run --release -- museum
