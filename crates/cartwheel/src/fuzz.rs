@@ -14,7 +14,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::corpus::Corpus;
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
 use cartwheel_sim::report::Counter;
-use cartwheel_sim::{Report, Scenario};
+use cartwheel_sim::{BUILD, Report, Scenario};
 
 use self::findings::{Failure, Findings, StopReason};
 use crate::files;
@@ -138,7 +138,10 @@ fn write_files(
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
     save_corpus(args, corpus)?;
     for (seed, mutant) in &findings.campaign.mutants {
-        files::write(&mutant_path(args, *seed), &mutant.to_file())?;
+        files::write(
+            &mutant_path(args, *seed),
+            &format!("# Written by cartwheel {BUILD}.\n\n{}", mutant.to_file()),
+        )?;
     }
     // A CI system may kill this process while it shrinks. The report is therefore written before, and once more with the shrunk scenario. A
     // pipe gets only the final report.
@@ -268,6 +271,7 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
     print_line(&format!(
         "speed         {wall:.1} s of wall time; each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds"
     ));
+    print_line(&format!("build         cartwheel {BUILD}"));
     let unreached: Vec<String> = campaign.never_happened().map(Counter::name).collect();
     if !unreached.is_empty() {
         print_line(&format!("never         {}", unreached.join(", ")));

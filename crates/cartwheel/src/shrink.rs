@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::shrink::{ShrinkResult, shrink};
-use cartwheel_sim::{Scenario, run as simulate};
+use cartwheel_sim::{BUILD, Scenario, run as simulate};
 use serde::Serialize;
 
 use crate::output::{CommandResult, counted, print_line, progress_bar, shell_path};
@@ -85,7 +85,7 @@ pub fn write(
     if let Some(flaw) = flaw.filter(|_| is_green_without()) {
         about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario is green.\n");
     }
-    about_failure += &format!("Replay: {replay}");
+    about_failure += &format!("Written by cartwheel {BUILD}.\nReplay: {replay}");
     let comment: String = about_failure.lines().map(|line| format!("# {line}\n")).collect();
     let name =
         path.file_stem().map_or_else(|| scenario.name.clone(), |name| name.to_string_lossy().into_owned());

@@ -61,6 +61,7 @@ impl Findings<'_> {
 
     pub fn to_json(&self) -> String {
         let findings = serde_json::json!({
+            "build": cartwheel_sim::BUILD,
             "seeds": self.campaign.seeds,
             "seeds_planned": self.seeds_planned,
             "stopped_by": self.stopped_by,

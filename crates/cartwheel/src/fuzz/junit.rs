@@ -9,6 +9,7 @@ use crate::files;
 
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     let mut suite = TestSuite::new("cartwheel fuzz");
+    suite.add_property(("build", cartwheel_sim::BUILD));
     let mut whole = TestCase::new(findings.seeds(), TestCaseStatus::success());
     whole.set_time(findings.took);
     if let Some(note) = findings.stop_note() {
