@@ -4,6 +4,8 @@
 //! durable that had taken effect when it began. Later updates wait for the next sync, as in the committer of a real
 //! node. After a crash, the disk contains what the production journal finds in its [`Log`].
 
+#[cfg(test)]
+mod contract;
 mod log;
 mod requests;
 

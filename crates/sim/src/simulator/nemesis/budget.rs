@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::{ClusterSpec, Fault, Scenario, Span, Trigger};
+use crate::scenario::{ClusterSpec, Fault, QuorumSpec, Scenario, Span, Trigger};
 
 pub(super) const NO_LOSS_LEFT: &str =
     "the fault budget allowed no further node to lose data (at most W - 1 may)";
@@ -40,15 +40,19 @@ impl Budget {
         }
     }
 
-    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N.
+    /// Returns the budget of a scenario, in which some buckets can have fewer homes than N, or a lower W.
     pub fn of(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
         let homes_min = fewest_homes(scenario);
-        let w = match cluster.w.0 {
-            Quorum::Count(count) => Quorum::Count(count.min(homes_min)),
-            quorum => quorum,
+        let of_buckets = scenario.all_faults().filter_map(|fault| match fault {
+            Fault::SetQuorums { w, .. } => *w,
+            _ => None,
+        });
+        let resolve = |w: QuorumSpec| match w.0 {
+            Quorum::Count(count) => count.clamp(1, homes_min),
+            quorum => quorum.resolve(Quorum::Majority, homes_min).unwrap_or(1),
         };
-        let w = w.resolve(Quorum::Majority, homes_min).unwrap_or(1);
+        let w = of_buckets.map(resolve).fold(resolve(cluster.w), u8::min);
         let of_cluster = Self::new(cluster);
         let lossy_nodes_max = of_cluster.lossy_nodes_max.min(usize::from(w) - 1);
         Self { lossy_nodes_max, ..of_cluster }

@@ -11,6 +11,7 @@
 //! with more and more seeds, as long as the scenario is too large for a person to read. The number of seeds is limited
 //! by simulated events, so small candidates get many, and the result does not depend on the machine.
 
+mod aimed;
 mod ddmin;
 mod steps;
 mod symptom;

@@ -4,15 +4,19 @@
 mod bucket_replicas;
 mod listings;
 mod one_value;
+mod properties;
 mod resurrections;
+mod shapes;
 
 use cartwheel_core::Quorum;
 
 use crate::scenario::{
-    ArrivalSpec, ClockSpec, ClusterSpec, DiskSpec, ExpectSpec, KindSpec, Latency, Mix, NemesisSpec,
+    ArrivalSpec, ClockSpec, ClusterSpec, DiskSpec, ExpectSpec, Fault, KindSpec, Latency, Mix, NemesisSpec,
     NetworkSpec, PopularitySpec, Probability, QuorumSpec, Scenario, Span, TargetSpec, TypeSpec, WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Stream, Streams};
+
+const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
 /// Returns the scenario of `seed`. Its faults stay within the budget, so every red verdict is a bug.
 ///
@@ -85,7 +89,35 @@ pub fn scenario(seed: u64) -> Scenario {
     listings::draw(stream, &mut scenario);
     scenario.nemesis.get_or_insert_default().kill = pick(stream, &[0, 0, 1, 3]);
     scenario.cluster.background_pause_factor = pick(stream, &[0, 0, 3]);
+    draw_stops_and_stalls(stream, scenario.nemesis.get_or_insert_default());
+    draw_store(stream, &mut scenario.disk);
+    let of = pick(stream, &DATA_TYPES);
+    if stream.below(8) == 0 {
+        use_data_types(&mut scenario, of);
+    }
+    properties::draw(stream, &mut scenario);
+    shapes::draw(stream, &mut scenario);
     scenario
+}
+
+fn draw_stops_and_stalls(stream: &mut Stream, nemesis: &mut NemesisSpec) {
+    nemesis.power_cut = pick(stream, &[0, 0, 0, 1, 2]);
+    nemesis.restore_cluster = pick(stream, &[0, 0, 0, 0, 1]);
+    nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);
+    nemesis.roll_back = 2 * nemesis.copy_stopped;
+    nemesis.disk_stall = pick(stream, &[0, 0, 1, 3]);
+    nemesis.after = pick(stream, &[0, 0, 3, 12]);
+    nemesis.losses_after_healing = stream.below(2) == 0;
+}
+
+/// Sometimes makes batches of the journal span several pages, and pages of scans and listings end early.
+fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
+    let update_bytes = pick(stream, &[1_500, 5_000]);
+    if stream.below(10) == 0 {
+        disk.update_bytes = update_bytes;
+    }
+    disk.page_bytes_max = pick(stream, &[disk.page_bytes_max, disk.page_bytes_max, 1, 100]);
+    disk.scanned_entries_max = pick(stream, &[disk.scanned_entries_max, 2, 7, 30]);
 }
 
 fn draw_disk_and_link_faults(stream: &mut Stream, nemesis: &mut NemesisSpec) {
@@ -114,19 +146,26 @@ fn switch_off(drawn: u64, cluster: &mut ClusterSpec) {
 /// buckets with a single value.
 pub fn data_types(seed: u64) -> Scenario {
     let mut scenario = scenario(seed);
-    let of = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map][(seed % 3) as usize];
     scenario.name = "data-types-swarm".into();
+    use_data_types(&mut scenario, DATA_TYPES[(seed % 3) as usize]);
+    scenario
+}
+
+fn use_data_types(scenario: &mut Scenario, of: TypeSpec) {
     scenario.cluster.last_write_wins = false;
     scenario.expect.lost_writes_max = None;
-    scenario.fault.clear();
+    // The keys of data types are in buckets of other types, which these faults do not change.
+    let sets_props = |fault: &Fault| {
+        matches!(fault, Fault::SetBucketProps { .. } | Fault::SetQuorums { .. } | Fault::ResetProps { .. })
+    };
+    scenario.fault.retain(|fault| !sets_props(fault));
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
         delete: Probability::default(),
         retries: scenario.workload.retries + 1,
-        ..scenario.workload
+        ..scenario.workload.clone()
     };
     scenario.nemesis.get_or_insert_default().set_props = 0;
-    scenario
 }
 
 /// In one seed of five, the function makes it likely that deleted records return: clients delete much, nodes reap

@@ -113,6 +113,12 @@ fn copy_from(mutant: &mut Scenario, donor: &Scenario, stream: &mut Stream) {
             mutant.expect.lost_writes_max = Some(u64::from(u32::MAX));
         }
     }
+    // The donor was drawn so that it can do without the changes and losses that such a fault undoes.
+    if matches!(&fault, Fault::RollBack { nodes, .. } if nodes.is_empty())
+        || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
+    {
+        return;
+    }
     let all = mutant.cluster.nodes + mutant.cluster.spares;
     if fault.retain_nodes(|node| (node <= all).then_some(node)) {
         let at = fault.at().ns() % mutant.duration.ns().max(1);

@@ -3,6 +3,7 @@
 
 use cartwheel_core::Quorum;
 
+use super::aimed::simplify_aimed_faults;
 use super::ddmin::remove_parts;
 use super::{Search, Size};
 use crate::latency::Latency;
@@ -21,6 +22,7 @@ pub fn round(search: &mut Search<'_>) {
     end_at_failure(search);
     remove_keys(search);
     remove_faults(search);
+    simplify_aimed_faults(search);
     merge_faults(search);
     keep_surroundings_of_failure(search);
     reduce_nodes_at_once(search);
@@ -472,7 +474,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     candidate.workload.clients = named.len().max(1) as u32;
     let place = |client: u32| named.partition_point(|other| *other < client) as u32 + 1;
     candidate.visit.iter_mut().for_each(|visit| visit.client = place(visit.client));
-    let wiped = candidate.fault.iter().flat_map(|fault| match fault {
+    let wiped = candidate.all_faults().flat_map(|fault| match fault {
         Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => carts.clone(),
         _ => Vec::new(),
     });
@@ -485,13 +487,14 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 
 fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
-    let settings: [&dyn Fn(&mut Scenario); 19] = [
+    let settings: [&dyn Fn(&mut Scenario); 20] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
                 ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..ClusterSpec::of(nodes) };
         },
         &|scenario| scenario.cluster.old_ring = false,
+        &|scenario| (scenario.cluster.zones, scenario.cluster.weights) = (0, Vec::new()),
         &|scenario| scenario.rest = Span::default(),
         &|scenario| scenario.listing = None,
         &|scenario| {

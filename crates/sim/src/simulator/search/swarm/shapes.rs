@@ -1,0 +1,151 @@
+//! Draws clusters and histories that the other draws would hardly ever give. The costly ones are rare and short.
+
+use cartwheel_core::Quorum;
+
+use super::{pick, settle};
+use crate::scenario::{
+    ArrivalSpec, ClusterSpec, Fault, Latency, NemesisSpec, PopularitySpec, QuorumSpec, Scenario, Span,
+};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    match stream.below(400) {
+        0..32 => draw_long_series(stream, scenario),
+        32..56 => draw_losses_in_a_row(stream, scenario),
+        56..72 => draw_rollback(stream, scenario),
+        72..76 => draw_many_nodes(stream, scenario),
+        76..78 => draw_many_keys(stream, scenario),
+        _ => {}
+    }
+    if stream.below(5) == 0 {
+        scenario.cluster.zones = pick(stream, &[0, 2, 3, 4]);
+        scenario.cluster.weights = (0..stream.below(4)).map(|_| stream.between(1, 4) as u16).collect();
+        scenario.nemesis.get_or_insert_default().reshare =
+            u32::from(!has_rollback(scenario)) * pick(stream, &[0, 2]);
+    }
+}
+
+fn has_rollback(scenario: &Scenario) -> bool {
+    scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
+}
+
+/// Lets the cluster have `nodes` founders, and drops the listed faults of others.
+fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
+    scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
+    (scenario.cluster.nodes, scenario.cluster.partitions) = (nodes, partitions);
+}
+
+fn shorten(scenario: &mut Scenario, duration: Span) {
+    scenario.duration = duration;
+    scenario.fault.retain(|fault| fault.at() < duration);
+}
+
+/// Lets ring changes and recoveries take a second or two, so that a run has time for several.
+fn hurry(cluster: &mut ClusterSpec) {
+    cluster.gossip_interval = cluster.gossip_interval.min(Span::from_ms(200));
+    cluster.hint_interval = cluster.hint_interval.min(Span::from_ms(200));
+}
+
+/// A small cluster changes its members again and again, so that nodes lose partitions and get them back.
+fn draw_long_series(stream: &mut Stream, scenario: &mut Scenario) {
+    resize(scenario, u32::from(scenario.cluster.n).max(2), pick(stream, &[8, 16]));
+    hurry(&mut scenario.cluster);
+    scenario.cluster.spares = 6;
+    let nemesis = scenario.nemesis.get_or_insert_default();
+    let others: u32 = nemesis.weights().iter().map(|(.., weight)| weight).sum();
+    (nemesis.join, nemesis.leave, nemesis.reshare) = (others / 3 + 1, others / 3 + 1, others / 4);
+    nemesis.after += others / 4;
+    nemesis.every = Span::from_ms(stream.between(300, 900));
+}
+
+/// One node after the other loses data. Few other faults keep the cluster from healing.
+fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &mut scenario.cluster;
+    hurry(cluster);
+    (cluster.partitions, cluster.anti_entropy, cluster.n) = (pick(stream, &[8, 16]), true, cluster.n.max(2));
+    if cluster.w.0 == Quorum::Count(1) {
+        cluster.w = QuorumSpec(Quorum::Count(2));
+    }
+    let mut weight = || pick(stream, &[0, 1, 2]);
+    scenario.nemesis = Some(NemesisSpec {
+        wipe_disk: 1 + weight(),
+        restore_disk: weight(),
+        damage_disk: weight(),
+        corrupt_record: weight(),
+        restore_cluster: weight(),
+        power_cut: weight(),
+        crash: weight(),
+        late_link: weight(),
+        losses_after_healing: true,
+        every: Span::from_ms(stream.between(500, 1_500)),
+        lasts: Span::from_ms(stream.between(50, 500)),
+        ..NemesisSpec::default()
+    });
+}
+
+/// An operator takes the whole cluster back in time, while its clients keep their contexts. Members and properties do not
+/// change in these runs, and no disk loses data: the operator would have to repeat the first, and choose other copies after
+/// the second.
+fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
+    let (copied_ms, lasts) = (stream.between(1_000, 2_500), Span::from_ms(stream.between(10, 500)));
+    let (at, copied_at) = (Span::from_ms(copied_ms + stream.between(600, 2_400)), Span::from_ms(copied_ms));
+    scenario.fault.clear();
+    if stream.below(2) == 0 {
+        scenario.fault.push(Fault::CopyStopped { at: copied_at, lasts, nodes: Vec::new() });
+        scenario.fault.push(Fault::RollBack { at, lasts, nodes: Vec::new() });
+    } else {
+        let back = Span::from_ns(at.ns() - copied_at.ns());
+        scenario.fault.push(Fault::RestoreCluster { at, lasts, back, empty: Vec::new() });
+    }
+    let NemesisSpec { every, lasts, crash, kill, restart, pause, partition, late_link, drop_acks, .. } =
+        scenario.nemesis.unwrap_or_default();
+    let crash = crash.max(1);
+    scenario.nemesis = Some(NemesisSpec {
+        every,
+        lasts,
+        crash,
+        kill,
+        restart,
+        pause,
+        partition,
+        late_link,
+        drop_acks,
+        ..NemesisSpec::default()
+    });
+}
+
+/// The cluster has more nodes than a word of 32 bits can stand for. For some time, a few of them are alone.
+fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
+    let nodes = stream.between(33, 40) as u32;
+    resize(scenario, nodes, 64);
+    shorten(scenario, Span::from_ms(4_000));
+    let cluster = &mut scenario.cluster;
+    cluster.anti_entropy_interval = Span::from_ms(200);
+    cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
+    let mut side: Vec<u32> = (0..=cluster.n).map(|_| stream.between(1, nodes.into()) as u32).collect();
+    side.sort_unstable();
+    side.dedup();
+    scenario.settle = settle(cluster);
+    scenario.fault.push(Fault::Partition { at: Span::from_ms(500), lasts: Span::from_ms(3_500), side });
+}
+
+/// Clients write thousands of keys, and background work is so slow that repairs take far longer than its timers.
+fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
+    resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
+    shorten(scenario, Span::from_ms(4_000));
+    let (cluster, workload) = (&mut scenario.cluster, &mut scenario.workload);
+    (workload.keys, workload.clients) = (stream.between(2_000, 4_000) as u32, 8);
+    (workload.arrivals, workload.popularity) =
+        (ArrivalSpec::Open { rate: 600.0 }, Some(PopularitySpec::Uniform));
+    let rate = pick(stream, &[50, 200]);
+    (cluster.background_rate_min, cluster.background_rate_max) = (rate, rate);
+    cluster.background_latency_target.0.get_or_insert(Span::from_ms(50));
+    // Each copy of a key can be moved, repaired and reaped.
+    let steps = 4 * u64::from(workload.keys) * u64::from(cluster.n);
+    scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));
+    scenario.network.latency = Latency::Fixed { value: Span::from_us(300) };
+    scenario.network.bandwidth_kib = 0;
+    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(1) };
+    scenario.listing = None;
+    scenario.nemesis.get_or_insert_default().every = Span::from_ms(700);
+}
