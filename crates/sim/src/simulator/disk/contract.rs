@@ -11,7 +11,7 @@ use cartwheel_core::replica::{Update, Write};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Policy, Value};
 use cartwheel_store::{Identity, Step, Store, StoreHandle, Worker};
 use tempfile::TempDir;
 
@@ -85,30 +85,33 @@ fn key(number: u64) -> Key {
     Key::new(b"carts", format!("{number:06}").as_bytes())
 }
 
-fn actor(sequence: u64) -> Actor {
-    Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence }
-}
-
+/// Zeros need no memory until somebody writes them.
 fn data(bytes: usize) -> Value {
-    Value::Data(vec![7; bytes].into())
+    Value::Data(vec![0; bytes].into())
 }
 
-/// The client of the write has seen `actors` other actors.
-fn put(number: u64, value: Value, actors: u64, owed: Option<NodeId>) -> StorageOp {
-    let context = Context((1..=actors).map(|sequence| Dot { actor: actor(sequence), counter: 1 }).collect());
-    let write =
-        Write { request: RequestId(number.into()), context, value: value.into(), written_at: WallTime(1) };
+fn put(number: u64, value: Value, owed: Option<NodeId>) -> StorageOp {
+    put_as(number, key(number), value, owed)
+}
+
+fn put_as(request: u64, key: Key, value: Value, owed: Option<NodeId>) -> StorageOp {
+    let write = Write {
+        request: RequestId(request.into()),
+        context: Context::EMPTY,
+        value: value.into(),
+        written_at: WallTime(1),
+    };
     let update = Update::Coordinate {
         write: Arc::new(write),
         made: None,
-        mint: actor(0),
+        mint: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: request },
         continuous_since: 1,
-        past_entries_max: u32::MAX,
+        past_entries_max: 10,
         owed,
         policy: Policy::KeepSiblings,
         flaw: None,
     };
-    StorageOp::Apply { key: key(number), update }
+    StorageOp::Apply { key, update }
 }
 
 #[test]
@@ -116,7 +119,7 @@ fn reads_and_scans_give_the_same_results() {
     let mut stores = Stores::new();
     let value = |number| if number % 3 == 0 { Value::Tombstone } else { data(10) };
     stores.execute_all(
-        (0..24).map(|number| put(number, value(number), 0, (number % 4 == 0).then_some(NodeId(2)))),
+        (0..24).map(|number| put(number, value(number), (number % 4 == 0).then_some(NodeId(2)))),
     );
     // This leaves a partition empty.
     let partition_of = |key: &Key| key.token().partition(PARTITIONS);
@@ -140,15 +143,13 @@ fn reads_and_scans_give_the_same_results() {
 }
 
 #[test]
-fn both_refuse_records_beyond_the_limits() {
-    let (mut stores, limits) = (Stores::new(), DiskSpec::default());
-    let mut is_refused = |op| {
-        matches!(stores.execute(op), StorageCompletion::Applied { result: Err(StorageError::Failed), .. })
-    };
-    assert!(is_refused(put(1, data(limits.record_bytes_max as usize), 0, None)));
-    assert!(!is_refused(put(2, data(1), limits.vector_entries_max.into(), None)));
-    assert!(is_refused(put(3, data(1), u64::from(limits.vector_entries_max) + 1, None)));
-    stores.execute(StorageOp::Names { keys: (1..=3).map(key).collect() });
+fn both_refuse_a_record_beyond_the_limit_and_keep_the_old_one() {
+    let mut stores = Stores::new();
+    stores.execute(put(1, data(1), None));
+    let refused =
+        stores.execute(put_as(2, key(1), data(DiskSpec::default().record_bytes_max as usize), None));
+    assert!(matches!(refused, StorageCompletion::Applied { result: Err(StorageError::Failed), .. }));
+    stores.execute(StorageOp::Read { key: key(1) });
 }
 
 #[test]
@@ -156,7 +157,7 @@ fn pages_of_large_records_end_early_in_both() {
     let (mut stores, half) = (Stores::new(), DiskSpec::default().page_bytes_max as usize / 2);
     let in_first = (0..).filter(|number| key(*number).token().partition(PARTITIONS) == Partition(0));
     let owed = |index| (index >= 3).then_some(NodeId(2));
-    stores.execute_all(in_first.zip(0..12).map(|(number, index)| put(number, data(half), 0, owed(index))));
+    stores.execute_all(in_first.zip(0..12).map(|(number, index)| put(number, data(half), owed(index))));
     let page = stores.execute(StorageOp::ScanPartition { partition: Partition(0), after: None, limit: 100 });
     assert!(matches!(page, StorageCompletion::Page { result: Ok(page), .. } if page.records.len() == 2));
     let hints = stores.execute(StorageOp::ScanHints { home: NodeId(2), after: None, limit: 100 });
@@ -170,7 +171,7 @@ fn a_page_of_a_listing_ends_without_an_entry_in_both() {
     let others = (0..).filter(|number| !is_in_first(number)).take(scanned);
     let numbers: Vec<u64> = others.chain((100_000..).find(is_in_first)).collect();
     for numbers in numbers.chunks(1_000) {
-        stores.execute_all(numbers.iter().map(|number| put(*number, data(1), 0, None)));
+        stores.execute_all(numbers.iter().map(|number| put(*number, data(1), None)));
     }
     let first = stores.list(0, None);
     assert!(first.entries.is_empty() && first.next.is_some());

@@ -97,6 +97,7 @@ pub fn scenario(seed: u64) -> Scenario {
     }
     properties::draw(stream, &mut scenario);
     shapes::draw(stream, &mut scenario);
+    draw_size_limits(stream, &mut scenario);
     scenario
 }
 
@@ -118,6 +119,23 @@ fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
     }
     disk.page_bytes_max = pick(stream, &[disk.page_bytes_max, disk.page_bytes_max, 1, 100]);
     disk.scanned_entries_max = pick(stream, &[disk.scanned_entries_max, 2, 7, 30]);
+}
+
+/// In one seed of ten, nodes refuse writes that would let a key grow beyond a few hundred bytes. The store of data types then
+/// has little more room than the merged states of all coordinators need. Plain values have no limit of their own.
+fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
+    /// Pasts, clocks and the ids of requests do not count towards the limits of the nodes.
+    const UNCOUNTED_BYTES: u32 = 16 << 10;
+    let (bytes_max, cluster) = (pick(stream, &[150_u32, 600]), &mut scenario.cluster);
+    if stream.below(10) != 0 {
+        return;
+    }
+    if let KindSpec::DataTypes { .. } = scenario.workload.kind {
+        cluster.data_type_bytes_max = Some(bytes_max.into());
+        scenario.disk.record_bytes_max = (cluster.nodes + cluster.spares + 1) * bytes_max + UNCOUNTED_BYTES;
+    } else {
+        cluster.siblings_bytes_max = Some(bytes_max.into());
+    }
 }
 
 fn draw_disk_and_link_faults(stream: &mut Stream, nemesis: &mut NemesisSpec) {
