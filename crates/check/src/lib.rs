@@ -1,9 +1,11 @@
-//! Checks the history of a run: it compares what clients wrote with what the replicas hold at the end, and explains
-//! each difference.
+//! Checks the history of a run, and explains each violation. The simulator, madsim and the runs on real nodes all use
+//! this crate. It never relies on a server's clock or version vector. Instead, every write has its own [`WriteId`] and
+//! lists the writes that its client had seen.
 //!
-//! The simulator, the tests on real clusters and CI all use this checker. It never relies on a server's clock or
-//! version vector. Instead, every write has its own [`WriteId`] and lists the writes that its client had seen. The
-//! checker demands the following:
+//! [`judge_guarantees`] rules on the five [`Guarantee`]s of the README. It sees only [`Observations`]: what clients sent
+//! and got, the faults, and the final reads.
+//!
+//! [`check_history`] compares the writes with what each replica holds at the end. It demands the following:
 //!
 //! - At the end, replicas hold each acknowledged write, or a write whose client had seen it, directly or through other
 //!   writes.
@@ -19,13 +21,22 @@
 mod convergence;
 mod durability;
 mod history;
+mod judgement;
+mod judges;
 mod knowledge;
+mod observations;
 mod supersession;
 mod verdict;
 
 pub use convergence::diverged;
 pub use durability::lost;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
+pub use judgement::{Exemption, Guarantee, Judgement, Ruling};
+pub use judges::judge_guarantees;
+pub use observations::{
+    Attempt, Change, Delays, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part, Read,
+    Reading, Write,
+};
 pub use supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 pub use verdict::{DivergedKey, Explanations, LostWrite, Verdict, check_history};
 

@@ -73,7 +73,7 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
 pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<Vec<(WriteId, String)>> {
     let op = ClientOp::Get(ReadOptions { r: Quorum::All, sloppy: false, ..ReadOptions::default() });
     let request = RequestId(0);
-    let ask = OutgoingRequest { node: 0, request, key: key.clone(), op, crash_after: None };
+    let ask = OutgoingRequest { node: 0, request, key: key.clone(), op, crash_after: None, timeout: None };
     match send(node, &ask).await {
         Outcome { result: Some(Ok(_)), versions, .. } => Ok(versions),
         Outcome { unexpected: Some(unexpected), .. } => Err(io::Error::other(unexpected)),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cartwheel_check::Guarantee;
 use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
@@ -59,7 +60,8 @@ impl Promise {
         Self::AtRest,
     ];
 
-    /// Returns whether the promise applies under `policy`. With last-write-wins, nodes do not remember all writes.
+    /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
+    /// writes that such a bucket drops.
     pub fn applies_under(self, policy: Policy) -> bool {
         let needs_memory = matches!(
             self,
@@ -75,6 +77,27 @@ impl Promise {
                 | Self::HintsSuffice
         );
         policy == Policy::KeepSiblings || !needs_memory
+    }
+
+    /// Returns why a run has no case of the promise.
+    pub(crate) fn lack_of_cases(self) -> &'static str {
+        match self {
+            Self::DotUnique | Self::ClockMonotone | Self::OncePerRequest => "no node coordinated a write",
+            Self::DurableAck => "no node acknowledged a write to another one",
+            Self::QuorumTruth => "no request succeeded",
+            Self::Regular | Self::Overlap => "no get followed a plain write that its homes had acknowledged",
+            Self::Placement | Self::RingConverge | Self::TreeTruth => "the run did not end",
+            Self::HandoffSafe => "no node dropped a record or a hint",
+            Self::HintLive => "no inspection met a hint that could be delivered",
+            Self::SiblingBound | Self::NoResurrect => "no plain value was replaced",
+            Self::RefusedNotDone => "no plain write was refused",
+            Self::Merged => "no data type was changed",
+            Self::NoUndo => "no bucket with one value was written",
+            Self::ListingTruth => "no listing succeeded",
+            Self::ContextTruth => "no response had plain values of a bucket with siblings",
+            Self::HintsSuffice => "needs plain writes, hints and `anti_entropy = false`",
+            Self::AtRest => "needs `rest`, and a cluster that converges",
+        }
     }
 
     /// Describes what has happened if the promise is broken, for readers who do not know the code.
@@ -120,9 +143,13 @@ impl Promise {
         }
     }
 
-    /// Returns the names of all oracles: one for each promise, and two that compare the final state with the writes.
+    /// Returns the names of all checks: an oracle for each promise, two that compare the final state with the writes,
+    /// and a judge for each guarantee.
     pub fn oracles() -> BTreeSet<String> {
         let names = Self::VARIANTS.iter().map(ToString::to_string);
-        names.chain(["NoLostAck".into(), "Converge".into()]).collect()
+        names
+            .chain(Guarantee::ALL.map(|guarantee| guarantee.to_string()))
+            .chain(["NoLostAck".into(), "Converge".into()])
+            .collect()
     }
 }

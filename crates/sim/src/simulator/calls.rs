@@ -6,6 +6,7 @@ use cartwheel_core::{Answer, ClientError, ClientRequest, Input};
 use super::event_seeds::{EventPlace, EventSeed, Subject};
 use super::workload::{NextStep, OutgoingRequest};
 use super::{Event, Simulator};
+use crate::scenario::Span;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Call {
@@ -21,7 +22,9 @@ pub(super) struct Call {
 impl Simulator<'_> {
     /// `None`: the connection breaks, which also takes a while to notice.
     pub(super) fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        let Some(Call { seed, .. }) = self.calls.get(&call).copied() else { return };
+        let Some(Call { seed, .. }) = self.calls.get(&call).copied() else {
+            return self.on_final_read(call, result);
+        };
         let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
         let at = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         self.queue.push(at, Event::Response { call, result });
@@ -32,9 +35,10 @@ impl Simulator<'_> {
         let node = ask.node as u32;
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
-        let expires_ns = self.call_expires_ns(arrives_ns);
+        let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
         self.calls.insert(call, Call { client, node, has_reached_node: false, expires_ns, seed });
-        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout: None };
+        let timeout = ask.timeout.map(Span::duration);
+        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
         if let Some(after) = ask.crash_after {
             self.schedule(after.ns(), Event::ClientCrash { call });
@@ -71,7 +75,12 @@ impl Simulator<'_> {
 
     pub(super) fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
-        let Some(Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        match &result {
+            Some(Err(error)) => self.explain_failure(&call, Some(error)),
+            None if has_reached_node => self.explain_failure(&call, None),
+            _ => {}
+        }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
             self.timeline.record_request(self.now, self.now - began);
         }

@@ -5,18 +5,21 @@ use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
 
 use super::{Call, Event, Simulator};
+use crate::scenario::Span;
 
-/// The time that a client waits in addition to `request_timeout`, so that a node can report a timeout itself.
+/// The time that a client waits in addition to the timeout of its request, so that a node can report a timeout itself.
 const RESPONSE_TIME_NS: u64 = 100_000_000;
 
 impl Simulator<'_> {
     /// Returns when a client gives up an attempt that reaches its node at `arrives_ns`.
-    pub(super) fn call_expires_ns(&self, arrives_ns: u64) -> u64 {
-        arrives_ns.saturating_add(self.scenario.cluster.request_timeout.ns()).saturating_add(RESPONSE_TIME_NS)
+    pub(super) fn call_expires_ns(&self, arrives_ns: u64, timeout: Option<Span>) -> u64 {
+        let timeout = timeout.unwrap_or(self.scenario.cluster.request_timeout);
+        arrives_ns.saturating_add(timeout.ns()).saturating_add(RESPONSE_TIME_NS)
     }
 
     /// Lets clients give up their pending calls to `node`, which has just been paused, when these expire.
     pub(super) fn limit_calls_to(&mut self, node: u32) {
+        self.oracle.node_outages.on_pause(self.now, node, self.processes[node as usize].paused_until_ns);
         for (call, Call { expires_ns, .. }) in self.calls.iter().filter(|(_, call)| call.node == node) {
             self.queue.push((*expires_ns).max(self.now), Event::ClientTimeout { call: *call });
         }

@@ -5,11 +5,15 @@ use std::iter;
 use std::time::Duration;
 
 use cartwheel_check::WriteId;
+use cartwheel_core::Status;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::ClusterDigest;
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::version::Siblings;
 
 use super::{Event, Process, Simulator};
 use crate::scenario::KindSpec;
+use crate::views::words::seconds;
 
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -48,7 +52,7 @@ impl Simulator<'_> {
     /// Requires the same versions on all homes of every key.
     ///
     /// For plain values, versions of the same writes are enough. A request that was executed twice can make two.
-    fn homes_agree(&self) -> bool {
+    pub(super) fn homes_agree(&self) -> bool {
         if !self.scenario.cluster.converges() {
             return true;
         }
@@ -77,7 +81,36 @@ impl Simulator<'_> {
         let disagree = iter::once_with(|| self.cluster_states_agree())
             .filter(|agree| !agree)
             .map(|_| "nodes disagree on the cluster's state".to_owned());
-        waiting.chain(nodes).chain(disagree)
+        waiting.chain(nodes).chain(self.changes_under_way()).chain(disagree)
+    }
+
+    /// Describes the messages that can still change data or members. Their senders may have forgotten them long ago.
+    fn changes_under_way(&self) -> impl Iterator<Item = String> {
+        self.queue.iter().filter_map(|(due_ns, event)| {
+            let (what, to) = match event {
+                Event::Request { node, .. } => ("a client's request", node),
+                Event::Deliver { to, message, .. } => match message {
+                    Message::Forward(_) => ("a forwarded put", to),
+                    Message::Replica(ReplicaMessage::Write { .. }) => ("the state of a key", to),
+                    Message::Reap(_) => ("a message about tombstones", to),
+                    Message::Membership(MembershipMessage::State { .. }) => ("the state of the cluster", to),
+                    _ => return None,
+                },
+                _ => return None,
+            };
+            let is_received = !self.processes[*to as usize].is_gone();
+            is_received.then(|| format!("{what} is on its way to n{} until {}", to + 1, seconds(due_ns)))
+        })
+    }
+
+    /// Counts the running members that the failure detector of a member still takes for failed.
+    fn misjudged_members(&self, status: &Status<'_>) -> usize {
+        let is_live = |node: &NodeId| {
+            status.cluster().is_active(*node) && !self.processes[node.0 as usize - 1].is_gone()
+        };
+        let failed: BTreeSet<NodeId> =
+            status.suspected().into_iter().chain(status.down()).filter(is_live).collect();
+        if is_live(&status.node()) { failed.len() } else { 0 }
     }
 
     fn work_of(&self, process: &Process, node: u32) -> impl Iterator<Item = String> + use<> {
@@ -96,6 +129,7 @@ impl Simulator<'_> {
                 ("records to mend", status.mending()),
                 ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
                 ("pending membership updates", usize::from(!status.membership_idle())),
+                ("live members that it suspects or considers down", self.misjudged_members(&status)),
             ]
         });
         let down = counts.is_none().then(|| format!("n{node} is down"));

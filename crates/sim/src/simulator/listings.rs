@@ -2,7 +2,7 @@
 //! at regular intervals. When the cluster has converged, everything is listed once more. `oracle/listing.rs` checks the
 //! results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Listing, Part, Query, Span};
@@ -25,11 +25,15 @@ pub(super) struct Listings {
 }
 
 /// The final round lists each bucket, and the buckets themselves, until each listing has succeeded once.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct FinalRound {
     /// The numbers of the listings that have not succeeded yet.
     remaining: Vec<u64>,
     call: Option<CallId>,
+    /// The names that the running listing has returned so far.
+    names: BTreeSet<Bytes>,
+    /// The node and the names of each successful listing, by its number.
+    results: BTreeMap<u64, (u32, BTreeSet<Bytes>)>,
 }
 
 impl Simulator<'_> {
@@ -42,20 +46,21 @@ impl Simulator<'_> {
         self.schedule(spec.every.ns(), Event::BeginListing);
         let number = self.listings.begun;
         let nodes = u64::from(self.scenario.cluster.nodes);
-        self.begin_listing((number % nodes) as u32, number / nodes);
+        let call = self.next_call();
+        self.begin_listing(call, (number % nodes) as u32, number / nodes);
     }
 
-    /// Returns `None` if the node is down.
-    fn begin_listing(&mut self, node: u32, number: u64) -> Option<CallId> {
+    /// Does nothing if the node is down.
+    fn begin_listing(&mut self, call: CallId, node: u32, number: u64) {
         self.listings.begun += 1;
-        self.processes[node as usize].node.as_ref()?;
-        let call = self.next_call();
+        if self.processes[node as usize].node.is_none() {
+            return;
+        }
         let start = self.processes[node as usize].starts;
         self.listings.running.insert(call, (node, start));
         let listing = Listing { query: self.query(number), after: None, limit: None, timeout: None };
         let op = CoverageOp::Begin(Box::new(listing));
         self.handle(node, Input::Coverage(CoverageRequest { call, op }));
-        Some(call)
     }
 
     /// Returns the query of a listing: the keys of each bucket in turn, then the buckets, and so on again.
@@ -73,6 +78,11 @@ impl Simulator<'_> {
 
     pub(super) fn on_listing_reply(&mut self, reply: &CoverageReply) {
         let Some((node, start)) = self.listings.running.get(&reply.call).copied() else { return };
+        if let (Some(round), Ok(part)) = (&mut self.listings.final_round, &reply.result)
+            && round.call == Some(reply.call)
+        {
+            round.names.extend(part.entries.iter().map(|entry| entry.key.clone()));
+        }
         match &reply.result {
             Ok(Part { is_last: false, .. }) => {
                 self.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
@@ -85,8 +95,9 @@ impl Simulator<'_> {
         if let Some(round) = self.listings.final_round.as_mut().filter(|round| round.call == Some(reply.call))
         {
             round.call = None;
-            if reply.result.is_ok() {
-                round.remaining.pop();
+            let names = std::mem::take(&mut round.names);
+            if let Some(number) = round.remaining.pop_if(|_| reply.result.is_ok()) {
+                round.results.insert(number, (node, names));
             }
         }
     }
@@ -104,19 +115,44 @@ impl Simulator<'_> {
             return true;
         }
         let remaining = (0..self.queries()).collect();
-        let round = self.listings.final_round.get_or_insert(FinalRound { remaining, call: None });
+        let round =
+            self.listings.final_round.get_or_insert(FinalRound { remaining, ..FinalRound::default() });
         let (Some(number), None) = (round.remaining.last().copied(), round.call) else {
             return round.remaining.is_empty();
         };
         let nodes = self.serving_nodes();
         if let Some(node) = nodes.get(number as usize % nodes.len().max(1)) {
-            let call = self.begin_listing(*node, number);
-            if let Some(round) = &mut self.listings.final_round {
-                // The node may have replied with an error already.
-                round.call = call.filter(|call| self.listings.running.contains_key(call));
-            }
+            // The node may reply at once, so the call must be known before.
+            let call = self.next_call();
+            self.listings.final_round.get_or_insert_default().call = Some(call);
+            self.begin_listing(call, *node, number);
         }
         false
+    }
+
+    /// Returns the listings of keys of the final round, each beside what the final reads have found.
+    pub(super) fn final_listings(&self) -> Vec<cartwheel_check::Listing> {
+        let reads = &self.rest.final_reads;
+        // A listing asks one home of each key. If nothing makes the homes agree, it may differ from a get.
+        let is_comparable = reads.are_complete() && self.scenario.cluster.converges();
+        let Some(round) = self.listings.final_round.as_ref().filter(|_| is_comparable) else {
+            return Vec::new();
+        };
+        let (keys, buckets) = (self.clients.keys(), self.scenario.workload.buckets);
+        let compare = |(number, (node, names)): (&u64, &(u32, BTreeSet<Bytes>))| {
+            let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
+            let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket
+                .filter(|key| self.clients.log.is_written(*key))
+                .partition(|key| reads.found.contains(key));
+            let bucket = keys[*number as usize].bucket();
+            cartwheel_check::Listing {
+                node: node + 1,
+                listed: names.iter().map(|name| Key::new(bucket, name).to_string()).collect(),
+                found: found.into_iter().map(|key| keys[key].to_string()).collect(),
+                deleted: deleted.len() as u64,
+            }
+        };
+        round.results.range(..u64::from(buckets)).map(compare).collect()
     }
 }
 

@@ -9,6 +9,7 @@ mod contexts;
 mod data_types;
 mod dots;
 mod durable;
+mod ending;
 mod findings;
 mod handoff;
 mod hints;
@@ -16,7 +17,9 @@ mod hints_suffice;
 mod listing;
 mod losses;
 mod no_undo;
+mod node_outages;
 mod once_per_request;
+mod one_value;
 mod overlap;
 mod placement;
 mod quorum;
@@ -35,13 +38,12 @@ mod version_drops;
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use cartwheel_check::{Copies, Explanations, History, Operation, Outcome, Verdict, WriteId, check_history};
+use cartwheel_check::WriteId;
 use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
-use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::{Policy, Siblings, Version};
 use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
@@ -60,6 +62,7 @@ use self::hints::{DeliveryLimit, HintOracle};
 use self::hints_suffice::HintsSufficeOracle;
 use self::listing::ListingOracle;
 use self::no_undo::UndoOracle;
+use self::node_outages::NodeOutages;
 use self::once_per_request::OncePerRequestOracle;
 use self::overlap::OverlapOracle;
 use self::placement::PlacementOracle;
@@ -70,7 +73,7 @@ use self::ring_converge::RingConvergeOracle;
 use self::siblings::SiblingOracle;
 use self::stale_reads::StaleReads;
 use self::version_drops::VersionDrops;
-use crate::scenario::{KindSpec, Promise, Scenario};
+use crate::scenario::{Promise, Scenario};
 use crate::simulator::disk::Loss;
 use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::Truth;
@@ -81,7 +84,8 @@ const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
 /// Passes the events of a run on to the oracles, and collects the violations that they find.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
-    findings: Findings,
+    pub findings: Findings,
+    pub node_outages: NodeOutages,
     dots: DotOracle,
     pub once_per_request: OncePerRequestOracle,
     pub version_drops: VersionDrops,
@@ -95,9 +99,8 @@ pub(crate) struct Oracle {
     handoff: HandoffOracle,
     hints: HintOracle,
     data_types: DataTypeOracle,
-    siblings: SiblingOracle,
-    /// This oracle exists only in runs whose buckets keep a single value.
-    undo: Option<UndoOracle>,
+    pub siblings: SiblingOracle,
+    pub undo: UndoOracle,
     listing: ListingOracle,
     contexts: ContextOracle,
     hints_suffice: HintsSufficeOracle,
@@ -105,6 +108,12 @@ pub(crate) struct Oracle {
     /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
     pub rest: RestOracle,
+    /// The keys of which a fault has just destroyed copies. `None` stands for all keys.
+    new_losses: Vec<Option<Key>>,
+    /// The writes of plain values whose last copy a fault has destroyed.
+    destroyed: BTreeSet<WriteId>,
+    /// The node that is about to put its store aside. This is its own choice, and no fault.
+    starting_over: BTreeSet<NodeId>,
     /// The request that carried out each write.
     requests: Lookup<WriteId, RequestId>,
     /// Reads of a node's own disk for its clients, each with its time and key.
@@ -118,26 +127,15 @@ pub(crate) struct Oracle {
 impl Oracle {
     pub fn new(scenario: &Scenario) -> Self {
         let cluster = &scenario.cluster;
-        let policy = if scenario.forgets() { Policy::LastWriteWins } else { Policy::KeepSiblings };
-        let mut findings = Findings::new(policy);
-        if let KindSpec::DataTypes { .. } = scenario.workload.kind {
-            findings.add_promise(Promise::Merged);
-            // Merging data types gives a value more history than its last client had seen.
-            findings.remove_promise(Promise::ContextTruth);
-            findings.remove_promise(Promise::HintsSuffice);
-        }
-        let undo = scenario.forgets().then(|| UndoOracle::new(scenario));
-        if undo.is_some() {
-            findings.add_promise(Promise::NoUndo);
-        }
+        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
         let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
-            findings,
+            findings: Findings::new(policy),
+            node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
             dots: DotOracle::new(ignores_owners),
-            quorums: QuorumOracle::new(cluster.r.0, cluster.w.0),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(cluster.converges()),
-            undo,
+            undo: UndoOracle::new(scenario),
             listing: ListingOracle::new(scenario),
             hints_suffice: HintsSufficeOracle::new(scenario),
             ..Self::default()
@@ -153,6 +151,7 @@ impl Oracle {
     /// The disk of `node` is already in its state after the power cut.
     pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         let id = name(node);
+        self.node_outages.on_stop(snapshot.at_ns, node);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
         self.stale_reads.on_crash(id);
@@ -168,8 +167,10 @@ impl Oracle {
     pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         self.known.losses.on_disk_lost(snapshot.at_ns, name(node));
         self.regular_reads.on_copy_lost(name(node), None);
-        self.overlap.on_data_lost(None);
-        self.hints_suffice.on_data_lost();
+        self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&name(node)));
+        if !self.starting_over.remove(&name(node)) {
+            self.new_losses.push(None);
+        }
         self.recovery.on_disk_lost(snapshot, name(node));
         self.outdated_disks.remove(&name(node));
         self.listing.on_disk_changed(snapshot, name(node));
@@ -203,16 +204,15 @@ impl Oracle {
         self.outdated_disks.insert(name(node));
         self.known.losses.on_key_lost(snapshot.at_ns, name(node), key);
         self.regular_reads.on_copy_lost(name(node), Some(key));
-        self.overlap.on_data_lost(Some(key));
-        self.hints_suffice.on_data_lost();
+        self.overlap.on_data_lost(|of| of == key);
+        self.new_losses.push(Some(key.clone()));
         self.listing.on_disk_changed(snapshot, name(node));
         self.check_trees(snapshot, node, "after a key was wiped");
     }
 
     /// A node was removed from the cluster permanently, together with its disk.
     pub fn on_node_destroyed(&mut self) {
-        self.overlap.on_data_lost(None);
-        self.hints_suffice.on_data_lost();
+        self.new_losses.push(None);
     }
 
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
@@ -233,6 +233,7 @@ impl Oracle {
     }
 
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
+        self.node_outages.on_input(snapshot, node, input);
         let node = name(node);
         self.is_serving_peer = false;
         match input {
@@ -273,7 +274,8 @@ impl Oracle {
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request),
-            Input::Storage(_) | Input::Timeout | Input::Admin(_) => {}
+            Input::Admin(request) => self.findings.one_value.on_request(snapshot.at_ns, &request.op),
+            Input::Storage(_) | Input::Timeout => {}
         }
     }
 
@@ -339,13 +341,14 @@ impl Oracle {
                 }
             }
             Output::Storage(request) => {
+                self.node_outages.on_storage_request(snapshot.at_ns, node.0 as u32 - 1, request);
                 if let StorageOp::Read { key } = &request.op
                     && !self.is_serving_peer
                 {
                     self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
             }
-            Output::Event(Event::RingSuperseded { .. }) => self.regular_reads.is_forked = true,
+            Output::Event(Event::RingSuperseded { .. }) => self.overlap.on_rings_collided(),
             Output::Event(Event::HintRefused { home, key }) => self.hints_suffice.on_hint_refused(*home, key),
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.recovery.on_partition_recovered(node, *partition);
@@ -358,6 +361,7 @@ impl Oracle {
             }
             Output::Coverage(reply) => self.listing.on_reply(snapshot, node, reply, &mut self.findings),
             Output::StartOver { .. } => {
+                self.starting_over.insert(node);
                 let has_lost = self.known.losses.has_lost(node);
                 self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
             }
@@ -414,8 +418,15 @@ impl Oracle {
     ) {
         match update {
             Update::Coordinate { write, past_entries_max, .. } => {
-                let may_prune = write.context.0.entries().len() > *past_entries_max as usize;
-                self.on_coordinated(snapshot, node + 1, key, (&**write, may_prune), before, change);
+                self.on_coordinated(snapshot, node + 1, key, write, before, change);
+                let entries_max = *past_entries_max as usize;
+                self.siblings.on_coordinated(
+                    &self.contexts,
+                    key,
+                    (&write.context.0, entries_max),
+                    before,
+                    change,
+                );
             }
             Update::CoordinateWithin { coordinate, .. } => {
                 return self.on_update(snapshot, node, key, coordinate, before, change);
@@ -424,7 +435,7 @@ impl Oracle {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
                 let states = (siblings, &change.siblings);
-                let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings, truth);
+                let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
                 let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
                 reaped.on_merge(snapshot, name(node), key, states, may_return, findings);
             }
@@ -444,13 +455,19 @@ impl Oracle {
             Update::Drop { .. } => self.on_drop(snapshot, Removal { node: name(node), key, state: before }),
             Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
         }
-        if let Some(undo) = &self.undo {
+        if self.findings.one_value.period(key).is_some() {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
-            undo.on_update((snapshot, node + 1), key, incoming_writes, &change.siblings, &mut self.findings);
+            self.undo.on_update(
+                (snapshot, node + 1),
+                key,
+                incoming_writes,
+                &change.siblings,
+                &mut self.findings,
+            );
         }
         self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key).is_found());
-        let is_done_twice = |version: &Version| self.once_per_request.is_done_twice(version.request);
+        let is_done_twice = |version: &Version| self.once_per_request.is_excused(version.request);
         let states = (before, &change.siblings);
         self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);
     }
@@ -459,8 +476,7 @@ impl Oracle {
         let Removal { node, key, state } = removal;
         let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
         if is_home && !state.is_found() {
-            let may_return =
-                may_return(&self.requests, &self.once_per_request, &self.siblings, snapshot.truth);
+            let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
             HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
             self.known.reaped_tombstones.on_reaped(snapshot, key, state);
         } else {
@@ -475,7 +491,7 @@ impl Oracle {
         snapshot: &ClusterSnapshot<'_>,
         node: u32,
         key: &Key,
-        (write, may_prune): (&Write, bool),
+        write: &Write,
         before: &Siblings,
         change: &Change,
     ) {
@@ -494,12 +510,15 @@ impl Oracle {
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
         }
+        let keeps_one_value = self.findings.one_value.period(key).is_some();
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, name(node - 1), key)
                 || self.known.losses.is_dropped_since(since_ns, name(node - 1), key)
-                || id.is_some_and(|id| self.siblings.may_return(snapshot.truth, id))
+                || id.is_some_and(|id| self.siblings.may_return(id))
+                || keeps_one_value
         };
-        self.once_per_request.on_dot_issued(issued, held, is_forgotten, &mut self.findings);
+        let is_repeated = snapshot.truth.is_repeated(write.request);
+        self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
         let version = change.siblings.versions().iter().find(|version| version.dot == dot);
         let (past, request) = (write.context.0.clone(), write.request);
         let raw = match (&write.value, version) {
@@ -515,9 +534,6 @@ impl Oracle {
         };
         if let Some(id) = id {
             self.requests.insert(id, request);
-            if may_prune && version.is_some_and(|version| version.past != raw.past) {
-                self.siblings.on_past_pruned(id);
-            }
         }
         self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
     }
@@ -525,11 +541,16 @@ impl Oracle {
     /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. It
     /// returns whether an inspection was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
+        if !self.new_losses.is_empty() {
+            self.assess_losses(snapshot);
+        }
         if snapshot.at_ns < self.last_inspection_ns + INSPECTION_INTERVAL_NS {
             return false;
         }
         self.last_inspection_ns = snapshot.at_ns;
         self.inspections += 1;
+        self.findings.one_value.inspect(snapshot);
+        self.overlap.inspect(snapshot);
         self.hints.inspect(snapshot, &mut self.findings);
         self.hints_suffice.finish_old_puts(snapshot);
         self.ring_converge.record_departures(snapshot);
@@ -537,62 +558,6 @@ impl Oracle {
         self.check_trees(snapshot, node, "in passing");
         self.ring_converge.check_node(snapshot, name(node), &mut self.findings);
         true
-    }
-
-    /// All nodes are up, no request is under way, and no hint is left.
-    pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
-        self.hints_suffice.on_drained(snapshot, ring, &self.known.reaped_tombstones, &mut self.findings);
-    }
-
-    /// The time limit has passed, and the nodes still find something to do.
-    pub fn on_rest_timeout(&mut self, at_ns: u64) {
-        self.rest.on_timeout(at_ns, &mut self.findings);
-    }
-
-    /// Returns `history` with the outcome `Refused` for each delete of unknown outcome that no node has executed. The
-    /// checker would otherwise assume that the delete was done, and that its tombstone was reaped.
-    pub fn with_known_outcomes<'a>(&self, history: &'a History) -> Cow<'a, History> {
-        let is_undone = |write: &Operation| {
-            write.deletes && write.outcome == Outcome::Unknown && self.requests.get(&write.id).is_none()
-        };
-        if !history.writes().any(is_undone) {
-            return Cow::Borrowed(history);
-        }
-        let mut known = History::default();
-        for write in history.writes() {
-            let outcome = if is_undone(write) { Outcome::Refused } else { write.outcome };
-            known.record(Operation { outcome, ..write.clone() });
-        }
-        Cow::Owned(known)
-    }
-
-    /// Checks the history of the clients, with the explanations that the oracles have for its findings.
-    pub fn check_history(&self, truth: &Truth, history: &History, copies: &Copies) -> Verdict {
-        let cause = |lost| self.version_drops.explain(lost);
-        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings, truth);
-        check_history(history, copies, &Explanations { cause: &cause, may_return: &may_return })
-    }
-
-    /// Checks the final state of the run. It returns all violations, including those from `verdict`.
-    pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, verdict: &Verdict) -> Findings {
-        self.ring_converge.finish(snapshot, &mut self.findings);
-        PlacementOracle::finish(snapshot, ring, &mut self.findings);
-        self.data_types.finish(snapshot, ring, &mut self.findings);
-        for node in 0..snapshot.processes.len() as u32 {
-            self.check_trees(snapshot, node, "at the end");
-        }
-        if self.regular_reads.is_forked {
-            self.findings.clear(Promise::Regular);
-        }
-        let judged = [
-            (Promise::NoResurrect, &verdict.resurrected),
-            (Promise::SiblingBound, &verdict.false_siblings),
-            (Promise::RefusedNotDone, &verdict.refused_but_done),
-        ];
-        for (promise, sentences) in judged {
-            sentences.iter().for_each(|sentence| self.findings.add(promise, || sentence.clone()));
-        }
-        self.findings.clone()
     }
 }
 
@@ -606,16 +571,15 @@ fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
     }
 }
 
-/// A superseded write may return without any loss if it was done twice, or if the causal history of a version was pruned.
+/// A superseded write may return if its client has repeated it and it was done twice, or if its dot was pruned.
 fn may_return<'a>(
     requests: &'a Lookup<WriteId, RequestId>,
     once_per_request: &'a OncePerRequestOracle,
     siblings: &'a SiblingOracle,
-    truth: &'a Truth,
 ) -> impl Fn(WriteId) -> bool + 'a {
     move |write| {
-        requests.get(&write).is_some_and(|request| once_per_request.is_done_twice(*request))
-            || siblings.may_return(truth, write)
+        requests.get(&write).is_some_and(|request| once_per_request.is_excused(*request))
+            || siblings.may_return(write)
     }
 }
 

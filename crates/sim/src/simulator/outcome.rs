@@ -1,22 +1,68 @@
 //! Judges a run that has ended, and writes its report.
 
-use cartwheel_check::{Copies, Copy, Outcome};
+mod judges;
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use cartwheel_check::{Copies, Copy, Outcome, Verdict, diverged};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_core::version::{Policy, Siblings, Version};
+use strum::VariantArray;
 
 use super::Simulator;
-use crate::scenario::Counter;
-use crate::views::report::Report;
+use crate::scenario::{Counter, KindSpec, Promise};
+use crate::views::report::{Report, Violations};
 
 impl Simulator<'_> {
     pub(super) fn report(mut self) -> Report {
         let (gets, puts) = self.clients.requests();
-        let history = &*self.oracle.with_known_outcomes(self.clients.history());
-        let mut verdict = self.oracle.check_history(self.clients.truth(), history, &self.copies());
+        let verdict = self.check_disks();
+        let unfinished = self.unfinished();
+        let mut judgement = self.judge_guarantees();
+        let findings = &self.oracle.findings;
+        findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
+        let report = Report {
+            judgement,
+            build: crate::BUILD.into(),
+            missed_faults: self.missed_faults(),
+            oracles: Promise::VARIANTS.iter().map(|it| (it.to_string(), findings.ruling(*it))).collect(),
+            promises: self.promises(),
+            scenario: self.scenario.name.clone(),
+            seed: self.seed,
+            flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
+            trace_digest: format!("{:032x}", self.digest.value()),
+            simulated_ns: self.now,
+            events: self.events,
+            messages_sent: self.network.sent,
+            bytes_received: self.bytes_received,
+            gets,
+            puts,
+            siblings_max: self.siblings_max,
+            hints_left: self.hints_left(),
+            unfinished,
+            counters: self.counters,
+            timeline: self.timeline.finish(self.now),
+            ..Report::default()
+        };
+        report.judge(verdict, self.scenario)
+    }
+
+    /// Compares the disks with the writes of the clients, and completes the findings and the counters.
+    fn check_disks(&mut self) -> Verdict {
+        let undone = self.clients.undo(&self.undone_periods());
+        let history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
+        let mut verdict =
+            self.oracle.check_history(&history, &self.copies(self.scenario.cluster.converges()));
+        if !self.scenario.cluster.converges() {
+            verdict.diverged = diverged(&self.copies(true));
+        }
         let replacement = |lost| self.oracle.version_drops.replacement(lost);
-        self.clients.remove_overwritten(self.scenario, &mut verdict.lost, replacement);
+        let one_value_since =
+            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
+        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
         let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
         for (counter, count) in [
             (Counter::MessagesLost, self.network.lost),
@@ -33,38 +79,56 @@ impl Simulator<'_> {
         }
         self.counters.extend(self.clients.counters());
         let ring = self.latest_ring();
-        let promises = self.inform(|oracle, snapshot| oracle.finish(snapshot, &ring, &verdict)).into_inner();
-        let report = Report {
-            scenario: self.scenario.name.clone(),
-            seed: self.seed,
-            flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
-            trace_digest: format!("{:032x}", self.digest.value()),
-            simulated_ns: self.now,
-            events: self.events,
-            messages_sent: self.network.sent,
-            bytes_received: self.bytes_received,
-            gets,
-            puts,
-            siblings_max: self.siblings_max,
-            hints_left: self.hints_left(),
-            unfinished: if self.converged { Vec::new() } else { self.pending_work().collect() },
-            promises,
-            counters: self.counters,
-            timeline: self.timeline.finish(self.now),
-            ..Report::default()
-        };
-        report.judge(verdict, &self.scenario.expect)
+        self.inform(|oracle, snapshot| oracle.finish(snapshot, &ring, &history, &verdict));
+        verdict
     }
 
-    /// Returns the final state of each key on each of its homes, for the checker.
-    pub(super) fn copies(&self) -> Copies {
+    fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
+        self.rollbacks.iter().map(|rollback| rollback.copied_ns..=rollback.at_ns).collect()
+    }
+
+    fn unfinished(&self) -> Vec<String> {
+        let unread = self.rest.final_reads.missing();
+        let unread = (unread > 0).then(|| format!("{unread} keys cannot be read"));
+        let mut work: Vec<String> = if self.converged { Vec::new() } else { self.pending_work().collect() };
+        if work.is_empty() && !self.converged && self.homes_agree() {
+            work.push("the cluster was not idle for long enough to list its keys".into());
+        }
+        work.extend(unread);
+        work
+    }
+
+    /// Returns the violations of the promises that the kind of the run allows to check.
+    fn promises(&self) -> BTreeMap<Promise, Violations> {
+        let findings = &self.oracle.findings;
+        let has_data_types = matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. });
+        let applies = |promise: &&Promise| match promise {
+            Promise::Merged => has_data_types,
+            Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
+            Promise::NoUndo => !findings.one_value.is_empty(),
+            _ => true,
+        };
+        Promise::VARIANTS
+            .iter()
+            .filter(applies)
+            .map(|promise| (*promise, findings.violations(*promise)))
+            .collect()
+    }
+
+    /// Returns the final state of each key: on each of its homes, or else merged from all of them.
+    fn copies(&self, is_by_home: bool) -> Copies {
         let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.latest_ring());
-        let copy = |node, state: &Siblings| Copy { node, versions: truth.of_siblings(state).collect() };
-        // If the scenario does not let the homes of a key converge, the checker gets their merged state instead.
+        let write = |version: &Version| {
+            truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        };
+        let copy = |node, state: &Siblings| Copy {
+            node,
+            versions: state.versions().iter().filter_map(write).collect(),
+        };
         let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
         let copies = |key: &Key| {
             let states = self.home_states(&ring, key);
-            if cluster.converges() {
+            if is_by_home {
                 return states.map(|(home, state)| copy(home.to_string(), state)).collect();
             }
             let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));

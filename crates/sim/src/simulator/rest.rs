@@ -1,12 +1,15 @@
 //! Runs the last phase of a run, the phase of rest: after the cluster has converged, its nodes must find nothing to
 //! repair.
 //!
-//! The simulator reads keys here, without any client. In scenarios without anti-entropy, it also does so before the
+//! The phase begins with the final reads. Then the simulator reads keys, without any client. In scenarios without anti-entropy, it also does so before the
 //! cluster has converged, because read repair is then the only way to make the homes agree.
 
-use cartwheel_core::id::RequestId;
+mod final_reads;
+
+use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::{ClientOp, ClientRequest, Input, ReadOptions};
 
+use self::final_reads::FinalReads;
 use super::Simulator;
 use super::convergence::CHECK_INTERVAL;
 
@@ -19,6 +22,7 @@ pub(super) struct RestPhase {
     began_ns: Option<u64>,
     has_drained: bool,
     reads: u64,
+    pub final_reads: FinalReads,
 }
 
 impl RestPhase {
@@ -41,48 +45,48 @@ impl Simulator<'_> {
         }
     }
 
-    /// Call this when all homes agree. It ends the run if the scenario has no phase of rest.
+    /// Call this when all homes agree.
     pub(super) fn begin_rest(&mut self) {
-        if self.scenario.rest.is_zero() || !self.scenario.cluster.converges() {
-            self.converged = true;
-        } else {
-            self.rest.began_ns = Some(self.now);
-            self.oracle.rest.on_converged(self.now);
-        }
+        self.rest.began_ns = Some(self.now);
+        self.oracle.rest.on_converged(self.now);
+        self.continue_rest();
     }
 
-    /// Reads some keys. It ends the run after enough rest, or after the maximum time.
+    /// Reads some keys. It ends the run after the final reads and enough rest, or after the maximum time.
     pub(super) fn continue_rest(&mut self) {
-        let rest_ns = self.scenario.rest.ns();
+        let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
+        let is_overdue = self.rest.began_ns.is_some_and(|ns| self.now > ns + rest_ns + ACTIVITY_NS_MAX);
+        let has_read = self.continue_final_reads();
+        if !has_read || rest_ns == 0 {
+            self.converged = has_read || is_overdue;
+            return;
+        }
         // Each key is read about twice during the phase.
         let checks = (rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1);
         self.read_keys((self.clients.keys().len() as u64).div_ceil(checks));
-        let began_ns = self.rest.began_ns.unwrap_or(self.now);
-        if self.now >= self.oracle.rest.last_work_ns + rest_ns {
-            self.converged = true;
-        } else if self.now > began_ns + rest_ns + ACTIVITY_NS_MAX {
-            self.oracle.on_rest_timeout(self.now);
+        if is_overdue || self.now >= self.oracle.rest.last_work_ns + rest_ns {
+            self.oracle.on_rest_over(self.now, rest_ns);
             self.converged = true;
         }
     }
 
     /// Each key is always read through the same node, as by a client that knows only one node.
     pub(super) fn read_keys(&mut self, count: u64) {
-        self.oracle.stale_reads.are_clients_done = true;
         let nodes = self.serving_nodes();
         for _ in 0..count {
-            let at = self.rest.reads as usize % self.clients.keys().len();
-            let Some(node) = nodes.get(at % nodes.len().max(1)).copied() else { return };
-            self.rest.reads += 1;
-            let request = ClientRequest {
-                call: self.next_call(),
-                // Request ids of clients never get this high.
-                request: RequestId(u128::MAX - u128::from(self.rest.reads)),
-                key: self.clients.keys()[at].clone(),
-                op: ClientOp::Get(ReadOptions::default()),
-                timeout: None,
-            };
-            self.handle(node, Input::Client(request));
+            let key = self.rest.reads as usize % self.clients.keys().len();
+            let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
+            let call = self.next_call();
+            self.read_key(call, node, key, ReadOptions::default());
         }
+    }
+
+    fn read_key(&mut self, call: CallId, node: u32, key: usize, options: ReadOptions) {
+        self.oracle.stale_reads.are_clients_done = true;
+        self.rest.reads += 1;
+        // Request ids of clients never get this high.
+        let request = RequestId(u128::MAX - u128::from(self.rest.reads));
+        let (key, op) = (self.clients.keys()[key].clone(), ClientOp::Get(options));
+        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
     }
 }

@@ -9,6 +9,7 @@ mod client;
 mod clients;
 mod keyspace;
 mod kind;
+mod log;
 mod overwrites;
 mod plan;
 mod popularity;

@@ -6,14 +6,14 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{DivergedKey, Verdict};
-use serde::{Deserialize, Serialize};
+use cartwheel_check::{DivergedKey, Guarantee, Judgement, Ruling, Verdict};
+use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;
 pub use crate::scenario::{Counter, Promise};
 
-use crate::scenario::ExpectSpec;
+use crate::scenario::Scenario;
 use crate::views::timeline::TimelineEntry;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,17 @@ pub struct Violations {
 impl Violations {
     /// Further violations are only counted.
     pub const EXAMPLES_MAX: usize = 20;
+
+    /// `why` is the reason that the ruling gives if there are no cases.
+    pub(crate) fn ruling(self, cases: u64, why: &str) -> Ruling {
+        match (self.count, cases) {
+            (0, 0) => Ruling::NotChecked { why: why.into() },
+            (0, _) => Ruling::Held { cases },
+            (violations, _) => {
+                Ruling::Broken { cases: cases.max(violations), violations, examples: self.examples }
+            }
+        }
+    }
 }
 
 #[deprecated(note = "renamed to `Violations`")]
@@ -41,6 +52,19 @@ pub struct Expectation {
 /// The result of a run. `--json` prints all of it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
+    /// The rulings on the five guarantees, and the exemptions that judges and oracles have used. In JSON, these are the
+    /// fields `guarantees` and `exemptions`.
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// The ruling of each oracle, by its name.
+    #[serde(default)]
+    pub oracles: BTreeMap<String, Ruling>,
+    /// The program that made the report.
+    #[serde(default)]
+    pub build: String,
+    /// One sentence for each fault of the scenario that never struck.
+    #[serde(default)]
+    pub missed_faults: Vec<String>,
     pub scenario: String,
     pub seed: u64,
     pub flaw: Option<String>,
@@ -56,7 +80,8 @@ pub struct Report {
     pub bytes_received: u64,
     pub gets: Requests,
     pub puts: Requests,
-    /// The share of requests that succeeded, between 0 and 1.
+    /// The share of requests that succeeded, between 0 and 1. Without requests, it is NaN, and `null` in JSON.
+    #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
@@ -69,8 +94,9 @@ pub struct Report {
     pub lost: Vec<String>,
     /// The keys whose replicas differ at the end, at most [`Report::EXAMPLES_MAX`].
     pub diverged: Vec<DivergedKey>,
-    /// This count includes the keys that `diverged` leaves out.
+    /// This count includes the keys that `diverged` leaves out. They are no violation if the scenario repairs nothing.
     pub diverged_keys: u64,
+    /// A count of 0 does not mean that the promise was checked: `oracles` tells.
     pub promises: BTreeMap<Promise, Violations>,
     /// The course of the run, in steps of a quarter of a simulated second.
     pub timeline: Vec<TimelineEntry>,
@@ -83,24 +109,43 @@ impl Report {
     pub const EXAMPLES_MAX: usize = 20;
 
     /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.
-    pub(crate) fn judge(mut self, verdict: Verdict, expect: &ExpectSpec) -> Self {
+    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario) -> Self {
         let attempted = self.gets.attempted + self.puts.attempted;
         let succeeded = self.gets.succeeded + self.puts.succeeded;
-        self.availability = if attempted == 0 { 1.0 } else { succeeded as f64 / attempted as f64 };
-        let is_green = verdict.lost.is_empty()
-            && verdict.diverged.is_empty()
-            && self.hints_left == 0
-            && self.unfinished.is_empty()
-            && self.promises.values().all(|broken| broken.count == 0);
-        self.verdict = if is_green { "green" } else { "red" }.to_string();
+        self.availability = succeeded as f64 / attempted as f64;
         self.acked_writes = verdict.acked_writes;
         self.lost_writes = verdict.lost.len() as u64;
         self.lost = verdict.lost.into_iter().take(Self::EXAMPLES_MAX).map(|lost| lost.why).collect();
         self.diverged_keys = verdict.diverged.len() as u64;
         self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
-        self.expectations = self.check_expectations(expect);
+        let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
+        self.oracles
+            .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
+        self.oracles.insert(CONVERGE.into(), self.convergence(scenario));
+        let is_green = self.judgement.is_green() && self.oracles.values().all(|it| it.violations() == 0);
+        self.verdict = if is_green { "green" } else { "red" }.to_string();
+        self.expectations = self.check_expectations(scenario);
         self.expectations_hold = self.expectations.iter().all(|expectation| expectation.holds);
         self
+    }
+
+    fn convergence(&self, scenario: &Scenario) -> Ruling {
+        let converges = scenario.cluster.converges();
+        let diverged =
+            self.diverged.iter().filter(|_| converges).map(|it| format!("replicas of {} differ", it.key));
+        let hints = (self.hints_left > 0).then(|| format!("{} hints are left", self.hints_left));
+        let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
+        let examples =
+            diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
+        let (diverged, keys) =
+            if converges { (self.diverged_keys, scenario.workload.keys.into()) } else { (0, 0) };
+        Violations { count: diverged + others, examples }
+            .ruling(keys, "neither anti-entropy nor read repair is on")
+    }
+
+    /// Returns whether the run had a case for the oracle with this name.
+    pub fn has_checked(&self, oracle: &str) -> bool {
+        self.oracles.get(oracle).is_some_and(|ruling| ruling.cases() > 0)
     }
 
     /// Describes the main problem in one sentence, if there is one. Losses that the scenario expects come last.
@@ -115,19 +160,23 @@ impl Report {
             examples.map(|(promise, example)| format!("{promise}: {example}")).next()
         };
         let diverged =
-            || self.diverged.first().map(|diverged| format!("replicas of {} differ", diverged.key));
+            || self.wrongly_diverged().first().map(|diverged| format!("replicas of {} differ", diverged.key));
         unexpected.or_else(broken).or_else(diverged).or_else(lost)
     }
 
     /// Describes all problems in the report, in one sentence each.
     pub fn explanations(&self) -> Vec<String> {
         let lost = self.lost.iter().map(|why| format!("{why}."));
-        let diverged = self.diverged.iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
+        let diverged =
+            self.wrongly_diverged().iter().map(|diverged| format!("Replicas of {} differ.", diverged.key));
         let unfinished = self.unfinished.iter().map(|what| format!("Unfinished: {what}."));
         let broken = self.promises.iter().flat_map(|(promise, broken)| {
             broken.examples.iter().map(move |example| format!("{promise}: {example}"))
         });
-        lost.chain(diverged).chain(broken).chain(unfinished).collect()
+        let guarantees = self.judgement.broken().flat_map(|(guarantee, ruling)| {
+            ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
+        });
+        lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
     }
 
     /// Returns 0 if the event never happened.
@@ -135,31 +184,61 @@ impl Report {
         self.counters.get(&counter).copied().unwrap_or(0)
     }
 
-    fn kept_promises(&self) -> Vec<String> {
-        let kept = self.promises.iter().filter(|(_, broken)| broken.count == 0);
-        kept.map(|(promise, _)| promise.to_string()).collect()
+    /// Replicas may differ if the scenario repairs nothing.
+    fn wrongly_diverged(&self) -> &[DivergedKey] {
+        if self.oracles.get(CONVERGE).is_some_and(|ruling| ruling.cases() == 0) {
+            &[]
+        } else {
+            &self.diverged
+        }
     }
 
-    fn check_expectations(&self, expect: &ExpectSpec) -> Vec<Expectation> {
+    fn guarantee(&self, guarantee: Guarantee) -> Option<&Ruling> {
+        self.judgement.guarantees.get(&guarantee)
+    }
+
+    /// Returns the oracles that have checked something, and found no violation.
+    fn kept_promises(&self) -> Vec<String> {
+        let kept = self.oracles.iter().filter(|(_, ruling)| matches!(ruling, Ruling::Held { .. }));
+        kept.map(|(name, _)| name.clone()).collect()
+    }
+
+    fn check_expectations(&self, scenario: &Scenario) -> Vec<Expectation> {
+        let expect = &scenario.expect;
         let lost_max =
             expect.lost_writes_max.unwrap_or(if expect.lost_writes_min > 0 { u64::MAX } else { 0 });
-        let mut found: Vec<Expectation> = at_most(LOSSES, self.lost_writes, lost_max).into_iter().collect();
+        let mut found: Vec<Expectation> = Vec::new();
+        found.extend(at_most(LOSSES, self.lost_writes, lost_max).filter(|_| self.has_checked(NO_LOST_ACK)));
         if expect.lost_writes_min > 0 {
             found.push(at_least(LOSSES, self.lost_writes, expect.lost_writes_min));
         }
-        found.extend(at_most("keys diverged", self.diverged_keys, expect.diverged_keys_max));
+        if scenario.cluster.converges() {
+            found.extend(at_most("keys diverged", self.diverged_keys, expect.diverged_keys_max));
+        }
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
-        for (promise, broken) in &self.promises {
+        for (promise, broken) in self.promises.iter().filter(|(it, _)| self.has_checked(&it.to_string())) {
             found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
         }
+        for (guarantee, ruling) in self.judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0) {
+            found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
+        }
         let (actual, min) = (self.availability, expect.availability_min.value());
-        let what = format!("availability: {}, at least {}", percent(actual), percent(min));
-        found.push(Expectation { what, holds: actual >= min });
+        if !actual.is_nan() || min > 0.0 {
+            let what = format!("availability: {}, at least {}", percent(actual), percent(min));
+            found.push(Expectation { what, holds: actual >= min });
+        }
         let happened = expect.happened.iter();
         found.extend(happened.map(|(counter, min)| at_least(&counter.name(), self.count(*counter), *min)));
         found
     }
+}
+
+const NO_LOST_ACK: &str = "NoLostAck";
+const CONVERGE: &str = "Converge";
+
+fn number_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(from)?.unwrap_or(f64::NAN))
 }
 
 /// The name of lost writes in the descriptions of expectations.
@@ -175,7 +254,7 @@ fn at_least(what: &str, found: u64, min: u64) -> Expectation {
     Expectation { what: format!("{what}: {found}, at least {min}"), holds: found >= min }
 }
 
-/// `part` is between 0 and 1. The result has three decimals.
-pub(crate) fn percent(part: f64) -> String {
-    format!("{:.3} %", part * 100.0)
+/// `part` is between 0 and 1, or NaN if it is a share of no requests. The result has three decimals.
+pub fn percent(part: f64) -> String {
+    if part.is_nan() { "unknown without requests".into() } else { format!("{:.3} %", part * 100.0) }
 }

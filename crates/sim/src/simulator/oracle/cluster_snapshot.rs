@@ -118,6 +118,12 @@ impl<'a> ClusterSnapshot<'a> {
         })
     }
 
+    /// Returns the durable state of `key` on each disk of the cluster that can read it.
+    pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
+        let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
+        disks.filter(|disk| !disk.is_damaged(key)).map(|disk| disk.durable(key))
+    }
+
     /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state` themselves.
     pub fn superseded_by(&self, state: &Siblings) -> WriteSet {
         let mut own = WriteSet::default();

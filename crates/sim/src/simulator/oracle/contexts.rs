@@ -30,6 +30,12 @@ impl ContextOracle {
         of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
     }
 
+    /// Returns the writes of the actor of `last` up to that dot, the latest one first.
+    pub fn writes_through(&self, key: &Key, last: Dot) -> impl Iterator<Item = WriteId> {
+        let of_actor = self.writes.get(key).and_then(|writes| writes.get(&last.actor)).into_iter().flatten();
+        of_actor.rev().filter(move |(counter, ..)| *counter <= last.counter).map(|(_, write, _)| *write)
+    }
+
     pub fn on_request(&mut self, node: NodeId, call: CallId, key: &Key) {
         self.calls.insert((node, call), key.clone());
     }
@@ -47,6 +53,11 @@ impl ContextOracle {
     ) {
         let Some(key) = self.calls.remove(&call) else { return };
         let Some(answer) = answer else { return };
+        // The context of a bucket with one value is meant to cover the versions that it hides.
+        if findings.one_value.period(&key).is_some() || self.writes.get(&key).is_none() {
+            return;
+        }
+        findings.count(Promise::ContextTruth, 1);
         if let Some((dot, write)) = self.find_unknown_write(snapshot.truth, &key, answer) {
             findings.add(Promise::ContextTruth, || {
                 let at = seconds(snapshot.at_ns);

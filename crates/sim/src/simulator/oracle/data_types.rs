@@ -18,9 +18,10 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Policy, Siblings};
 
+use super::durable::has_seen as contains;
 use super::{ClusterSnapshot, Findings, Promise};
 use crate::simulator::workload::changes::{
-    Change, Effect, Path, contains_element, counter_value, effect, register_value,
+    Change, Effect, Path, counter_value, effect, elements, register_value,
 };
 
 /// With up to this many increments of unknown outcome, the oracle tries all sums. With more, it checks the bounds.
@@ -31,6 +32,8 @@ pub struct DataTypeOracle {
     dots: BTreeMap<RequestId, BTreeSet<Dot>>,
     /// All homes of a key must hold the same value at the end.
     converges: bool,
+    /// The changes whose last copy a fault has destroyed.
+    pub destroyed: BTreeSet<RequestId>,
 }
 
 impl DataTypeOracle {
@@ -42,9 +45,21 @@ impl DataTypeOracle {
         self.dots.entry(request).or_default().insert(dot);
     }
 
+    /// A fault has destroyed copies of the keys for which `is_hit` is true.
+    pub fn on_copies_lost(&mut self, snapshot: &ClusterSnapshot<'_>, is_hit: impl Fn(&Key) -> bool) {
+        for (change, key) in
+            snapshot.truth.changes().iter().filter(|(change, key)| change.is_acked && is_hit(key))
+        {
+            if !self.dots(change).any(|dot| snapshot.readable_copies(key).any(|held| contains(held, dot))) {
+                self.destroyed.insert(change.request);
+            }
+        }
+    }
+
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         let changes = snapshot.truth.changes();
         let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
+        findings.count(Promise::Merged, changes.len());
         for (at, key) in keys {
             let of_key: Vec<&Change> =
                 changes.iter().filter(|change| change.0.key == at).map(|change| &change.0).collect();
@@ -93,7 +108,7 @@ impl DataTypeOracle {
                 .filter(|(of, what, _)| of == path && what.as_ref().is_none_or(|what| what == element))
                 .map(|(_, _, change)| *change)
                 .collect();
-            let is_present = contains_element(value, path, element);
+            let is_present = elements(value, path).any(|shown| shown == element);
             if !is_present && self.must_be_present(added, &removed) {
                 broken(format!(
                     "{key}{path:?} lacks {element:?}, although no remove had seen its acknowledged add"

@@ -51,6 +51,8 @@ impl DotOracle {
     }
 
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
+        findings.count(Promise::DotUnique, 1);
+        findings.count(Promise::ClockMonotone, 1);
         let IssuedDot { at_ns, node, key, dot, request } = issued;
         let (first, first_ns) = *self.issued.get_or_insert_with((key.clone(), dot), || (request, at_ns));
         if first != request {

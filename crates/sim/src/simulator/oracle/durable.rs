@@ -53,8 +53,9 @@ impl Claim<'_> {
 }
 
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
+    findings.count(Promise::DurableAck, 1);
     if !holds {
-        findings.add(Promise::DurableAck, || {
+        findings.add_missing(Promise::DurableAck, claim.key, || {
             let Claim { node, key, state, since_ns } = claim;
             let dots = join(state.versions().iter().map(|version| version.dot), " ");
             let (at, sent) = (seconds(at_ns), seconds(since_ns));

@@ -1,50 +1,66 @@
+//! Collects the cases that the oracles have checked, their violations, and the exemptions that they have used.
+
 use std::collections::BTreeMap;
 
+use cartwheel_check::{Exemption, Ruling};
+use cartwheel_core::Key;
 use cartwheel_core::version::Policy;
+use strum::VariantArray;
 
 use super::Promise;
+use super::one_value::OneValueBuckets;
 use crate::views::report::Violations;
 
-/// Has an entry only for the promises that apply to the run.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
-pub struct Findings(BTreeMap<Promise, Violations>);
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    cases: [u64; Promise::VARIANTS.len()],
+    violations: BTreeMap<Promise, Violations>,
+    pub exemptions: BTreeMap<Exemption, u64>,
+    pub one_value: OneValueBuckets,
+}
 
 impl Findings {
+    /// `policy` is the default of the cluster.
     pub fn new(policy: Policy) -> Self {
-        let applicable = Promise::ALL.into_iter().filter(|promise| promise.applies_under(policy));
-        Self(applicable.map(|promise| (promise, Violations::default())).collect())
+        Self { one_value: OneValueBuckets::new(policy), ..Self::default() }
     }
 
-    pub fn add_promise(&mut self, promise: Promise) {
-        self.0.entry(promise).or_default();
+    /// Counts cases that an oracle checks, whatever the result is.
+    pub fn count(&mut self, promise: Promise, cases: usize) {
+        self.cases[promise as usize] += cases as u64;
     }
 
-    pub fn remove_promise(&mut self, promise: Promise) {
-        self.0.remove(&promise);
-    }
-
-    /// Does nothing if the promise does not apply to this run.
     pub fn add(&mut self, promise: Promise, what: impl FnOnce() -> String) {
-        let Some(broken) = self.0.get_mut(&promise) else { return };
+        let broken = self.violations.entry(promise).or_default();
         broken.count += 1;
         if broken.examples.len() < Violations::EXAMPLES_MAX {
             broken.examples.push(what());
         }
     }
 
-    /// Call this if the run turned out to make `promise` impossible to keep.
-    pub fn clear(&mut self, promise: Promise) {
-        if let Some(broken) = self.0.get_mut(&promise) {
-            *broken = Violations::default();
+    /// Adds a violation that consists in a missing write, unless the bucket of `key` may have dropped the write.
+    pub fn add_missing(&mut self, promise: Promise, key: &Key, what: impl FnOnce() -> String) {
+        if self.one_value.period(key).is_some() {
+            self.exempt(Exemption::OneValueBucket);
+        } else {
+            self.add(promise, what);
         }
     }
 
-    pub fn into_inner(self) -> BTreeMap<Promise, Violations> {
-        self.0
+    pub fn exempt(&mut self, exemption: Exemption) {
+        *self.exemptions.entry(exemption).or_default() += 1;
+    }
+
+    pub fn violations(&self, promise: Promise) -> Violations {
+        self.violations.get(&promise).cloned().unwrap_or_default()
+    }
+
+    pub fn ruling(&self, promise: Promise) -> Ruling {
+        self.violations(promise).ruling(self.cases[promise as usize], promise.lack_of_cases())
     }
 
     #[cfg(test)]
     pub fn examples(&self, promise: Promise) -> &[String] {
-        &self.0[&promise].examples
+        self.violations.get(&promise).map_or(&[], |broken| &broken.examples)
     }
 }

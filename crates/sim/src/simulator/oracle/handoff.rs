@@ -28,7 +28,8 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct HandoffOracle {
-    acked: BTreeMap<Key, WriteSet>,
+    /// The acknowledged writes of each key. One of them is named, to look up the others in the ground truth.
+    acked: BTreeMap<Key, (WriteId, WriteSet)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -42,8 +43,12 @@ pub struct Removal<'a> {
 impl HandoffOracle {
     pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
         if let Some(place) = snapshot.truth.place(write) {
-            self.acked.entry(key.clone()).or_default().insert(place);
+            self.acked.entry(key.clone()).or_insert_with(|| (write, WriteSet::default())).1.insert(place);
         }
+    }
+
+    pub fn acked(&self) -> impl Iterator<Item = (&Key, WriteId, &WriteSet)> {
+        self.acked.iter().map(|(key, (example, writes))| (key, *example, writes))
     }
 
     /// A node drops a record because it is not one of the record's homes.
@@ -54,9 +59,10 @@ impl HandoffOracle {
         removal: Removal<'_>,
         findings: &mut Findings,
     ) {
+        findings.count(Promise::HandoffSafe, 1);
         let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
         if let Some(home) = find_missing_home(&snapshot.homes_by_ring(removal.key), holds) {
-            findings.add(Promise::HandoffSafe, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, || {
                 removal.describe(snapshot, &format!("the home {home} does not hold it durably"))
             });
         }
@@ -72,8 +78,9 @@ impl HandoffOracle {
         home: NodeId,
         findings: &mut Findings,
     ) {
+        findings.count(Promise::HandoffSafe, 1);
         if !holds_record(snapshot, losses, removal, home) {
-            findings.add(Promise::HandoffSafe, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, || {
                 removal
                     .describe(snapshot, &format!("{home}, for which it had a hint, does not hold it durably"))
             });
@@ -92,6 +99,7 @@ impl HandoffOracle {
         outdated_disks: &BTreeSet<NodeId>,
         findings: &mut Findings,
     ) {
+        findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
         let serves = |at| snapshot.status(at).is_some_and(|status| status.serves());
         let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
@@ -108,7 +116,7 @@ impl HandoffOracle {
     }
 
     fn check_last_copy(&self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>, findings: &mut Findings) {
-        let Some(acked) = self.acked.get(removal.key) else { return };
+        let Some((_, acked)) = self.acked.get(removal.key) else { return };
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
             // A dropped record stays durable until the drop is synced, so only disks that still show the record count.
@@ -117,7 +125,7 @@ impl HandoffOracle {
             }
         }
         if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
-            findings.add(Promise::HandoffSafe, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, || {
                 removal.describe(snapshot, &format!("it was the last durable copy of {write}"))
             });
         }

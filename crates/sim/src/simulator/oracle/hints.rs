@@ -108,6 +108,8 @@ impl HintOracle {
     }
 
     fn check(&mut self, now_ns: u64, found: Vec<FoundHint>, findings: &mut Findings) {
+        findings
+            .count(Promise::HintLive, found.iter().filter(|hint| hint.deliverable_since.is_some()).count());
         let before = std::mem::take(&mut self.pending);
         for FoundHint { holder, home, key, state, deliverable_since, limit_ns } in found {
             let name = (holder, home, key);

@@ -3,17 +3,17 @@
 //! A put continues after its response, until each home has the write or another node durably stores a hint for it. Once
 //! all homes are up and no hint is left, every home must therefore hold the write, or a later version.
 //!
-//! The promise does not apply if the coordinator stopped, stood still or had a failing disk before the put was over. It
-//! does not apply to a home for which a hint was refused, nor after a fault has taken data.
+//! A write is exempt if its coordinator stopped, stood still or had a failing disk before the put was over, or if a fault
+//! has taken a copy of its key since. A home is exempt if a hint for it and this key was refused.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use cartwheel_check::WriteId;
+use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 
-use super::reaped_tombstones::ReapedTombstones;
+use super::quorum::NodeKnowledge;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::scenario::Scenario;
 
@@ -23,10 +23,9 @@ pub struct HintsSufficeOracle {
     put_duration_max_ns: Option<u64>,
     /// Acknowledged puts that may still continue, oldest first.
     running: VecDeque<AckedPut>,
-    /// Acknowledged writes that all homes must hold at the end.
-    required: Vec<AckedPut>,
+    /// The puts that are over, each with whether its coordinator has worked all the time.
+    finished: Vec<(AckedPut, bool)>,
     refused_hints: BTreeSet<(NodeId, Key)>,
-    has_data_loss: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,10 +66,6 @@ impl HintsSufficeOracle {
         self.refused_hints.insert((home, key.clone()));
     }
 
-    pub fn on_data_lost(&mut self) {
-        self.has_data_loss = true;
-    }
-
     pub fn finish_old_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
         if let Some(put_duration_max_ns) = self.put_duration_max_ns {
             self.finish_puts(snapshot, snapshot.at_ns.saturating_sub(put_duration_max_ns));
@@ -81,9 +76,9 @@ impl HintsSufficeOracle {
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = &snapshot.processes[put.coordinator.0 as usize - 1];
-            if coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns) {
-                self.required.push(put);
-            }
+            let has_worked =
+                coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
+            self.finished.push((put, has_worked));
         }
     }
 
@@ -92,24 +87,26 @@ impl HintsSufficeOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         ring: &Ring,
-        reaped_tombstones: &ReapedTombstones,
+        NodeKnowledge { reaped_tombstones, losses, .. }: &NodeKnowledge,
         findings: &mut Findings,
     ) {
         self.finish_puts(snapshot, u64::MAX);
-        if self.has_data_loss {
-            return;
-        }
-        for AckedPut { acknowledged_ns, coordinator, key, write, .. } in &self.required {
-            let Some(place) = snapshot.truth.place(*write) else { continue };
-            let is_reaped = reaped_tombstones.is_optional(snapshot.truth, key, *write);
+        findings.count(Promise::HintsSuffice, self.finished.len());
+        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write }, has_worked) in &self.finished
+        {
+            let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
             let lacks = |home: &&NodeId| {
-                let held = snapshot.disk(**home).read(key);
-                !is_reaped
-                    && !snapshot.truth.known_in(held).contains(place)
-                    && !self.refused_hints.contains(&(**home, key.clone()))
+                let shown = reaped_tombstones.shown_by(snapshot.truth, key, snapshot.disk(**home).read(key));
+                !snapshot.truth.is_among(*write, &shown)
             };
-            if let Some(home) = ring.preference_list(key.token(), snapshot.n).homes().iter().find(lacks) {
-                findings.add(Promise::HintsSuffice, || {
+            let was_refused = |home: &&NodeId| self.refused_hints.contains(&(**home, key.clone()));
+            let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else { continue };
+            if was_refused(&home) {
+                findings.exempt(Exemption::HintRefused);
+            } else if !has_worked || losses.is_any_lost_since(*received_ns, snapshot.processes.len(), key) {
+                findings.exempt(Exemption::CopyLost);
+            } else {
+                findings.add_missing(Promise::HintsSuffice, key, || {
                     let (at, since) = (seconds(snapshot.at_ns), seconds(*acknowledged_ns));
                     format!(
                         "at {at} no hint is left, and {home} lacks {write} of {key}, which {coordinator} had acknowledged \

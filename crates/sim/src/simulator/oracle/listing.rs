@@ -87,6 +87,7 @@ impl ListingOracle {
             self.running.remove(&(node, reply.call));
             return;
         };
+        findings.count(Promise::ListingTruth, usize::from(*is_last));
         let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
         running.returned.extend(entries.iter().cloned());
         let mut broken = |what: &str| {

@@ -15,6 +15,8 @@ pub struct Losses {
     drops: Lookup<(NodeId, Key), u64>,
     /// Nodes whose disks have lost some records.
     damaged: BTreeSet<NodeId>,
+    /// The time at which each node was destroyed for good.
+    destroyed: BTreeMap<NodeId, u64>,
 }
 
 impl Losses {
@@ -30,6 +32,17 @@ impl Losses {
     /// `node` continues with an empty disk or an old copy.
     pub fn on_disk_lost(&mut self, at_ns: u64, node: NodeId) {
         self.disks.insert(node, at_ns);
+    }
+
+    /// Returns whether this is news.
+    pub fn on_node_destroyed(&mut self, at_ns: u64, node: NodeId) -> bool {
+        *self.destroyed.entry(node).or_insert(at_ns) == at_ns
+    }
+
+    /// Returns whether a fault at `since_ns` or later may have taken a copy of `key` from any of the first `nodes` nodes.
+    pub fn is_any_lost_since(&self, since_ns: u64, nodes: usize, key: &Key) -> bool {
+        self.destroyed.values().any(|at_ns| *at_ns >= since_ns)
+            || (1..=nodes as u64).any(|node| self.is_lost_since(since_ns, NodeId(node), key))
     }
 
     /// `node` dropped its copy of `key` after a handoff, a hint delivery or the reaping of a tombstone.

@@ -13,9 +13,9 @@ use cartwheel_core::version::{Policy, Siblings};
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::scenario::{Fault, Scenario};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct UndoOracle {
-    has_exact_clocks: bool,
+    pub has_exact_clocks: bool,
 }
 
 impl UndoOracle {
@@ -24,7 +24,7 @@ impl UndoOracle {
         let is_exact = clock.offset_max.is_zero() && clock.tick.is_zero() && clock.drift_max_ppm == 0;
         let jumps = |fault: &Fault| matches!(fault, Fault::ClockJump { .. });
         let may_jump = scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0);
-        Self { has_exact_clocks: is_exact && !may_jump && !scenario.fault.iter().any(jumps) }
+        Self { has_exact_clocks: is_exact && !may_jump && !scenario.all_faults().any(jumps) }
     }
 
     /// Checks an update of the disk of `node`, which held or received `writes` of `key`, and now holds `after`.
@@ -42,6 +42,7 @@ impl UndoOracle {
         let Some(winner) = truth.of_version(shown).filter(|_| !truth.is_repeated(shown.request)) else {
             return;
         };
+        findings.count(Promise::NoUndo, 1);
         for write in writes {
             let how = if truth.has_seen(write, winner) {
                 "had been shown it"
@@ -80,7 +81,6 @@ mod tests {
             at(version(dot(2, 1), &[], 2), 7),
         ]);
         let mut findings = Findings::new(Policy::LastWriteWins);
-        findings.add_promise(Promise::NoUndo);
         let snapshot = history.snapshot(7_000_000);
         let writes = [first, second].into_iter();
         UndoOracle { has_exact_clocks }.on_update((&snapshot, 2), &key(), writes, &after, &mut findings);

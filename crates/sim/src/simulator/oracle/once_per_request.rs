@@ -1,14 +1,15 @@
-//! Checks the promise `OncePerRequest`: a coordinator issues at most one dot for a request.
+//! Checks the promise `OncePerRequest`: a request that its client sent once gets at most one dot.
 //!
-//! - Between two starts, a node issues at most one dot for a request, and none if its record has the version already.
 //! - A node coordinates a request only if the client asked it, or if a node that the client had asked forwarded the
 //!   request without coordinating it.
+//! - Even if the client repeats the request, a node issues at most one dot for it between two starts, and none if its
+//!   record has the version already. The core can promise this only while the record remembers the request: not if a
+//!   fault removed the key, if a fallback handed its copy over, or if a causal history was pruned.
 //!
-//! The core can promise this only while the record remembers the request: not if a fault removed the key, if a fallback
-//! handed its copy over, or if a causal history was pruned. A client may also retry at a node that does not know of the first
-//! write. The second dot then becomes a sibling of the first, and nothing is lost. The oracle counts such requests.
+//! A client may repeat a request at a node that does not know of the first attempt. The second dot then becomes a sibling
+//! of the first. The oracle counts such requests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::version::Dot;
@@ -25,7 +26,8 @@ pub struct OncePerRequestOracle {
     dots: Lookup<RequestId, Vec<DotRecord>>,
     starts: BTreeMap<u32, u64>,
     dots_issued: BTreeMap<u32, u64>,
-    done_twice: BTreeSet<RequestId>,
+    /// The requests with several dots, each with whether its client had repeated it.
+    done_twice: BTreeMap<RequestId, bool>,
     by_clients: Lookup<(RequestId, NodeId), ()>,
     /// The nodes that may coordinate each request, with the number of times that clients or other nodes asked them to.
     times_asked: Lookup<(RequestId, NodeId), u64>,
@@ -66,11 +68,12 @@ impl OncePerRequestOracle {
     pub fn on_dot_issued(
         &mut self,
         issued: IssuedDot<'_>,
-        held: Option<Dot>,
+        (held, is_repeated): (Option<Dot>, bool),
         is_forgotten: impl Fn(u64) -> bool,
         findings: &mut Findings,
     ) {
         let IssuedDot { at_ns, node, key, dot, request } = issued;
+        findings.count(Promise::OncePerRequest, 1);
         let count = self.dots_issued.entry(node).or_default();
         *count += 1;
         let (start, count) = (self.starts.get(&node).copied().unwrap_or(0), *count);
@@ -97,20 +100,30 @@ impl OncePerRequestOracle {
         } else if self.times_asked.get(&(request, NodeId(node.into()))).is_none() {
             findings.add(Promise::OncePerRequest, || {
                 let who = made.first().map_or_else(
-                    || "no client's request had reached it".to_string(),
+                    || {
+                        "no client had sent a request with this id to it, or to a node that forwarded it"
+                            .to_string()
+                    },
                     |made| format!("n{} had issued {} for the same request itself", made.node, made.dot),
                 );
                 format!("n{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
             });
+        } else if let Some(DotRecord { node: other, dot: first, .. }) = made.first().filter(|_| !is_repeated)
+        {
+            findings.add(Promise::OncePerRequest, || {
+                let at = seconds(at_ns);
+                format!("n{node} issued {dot} for {key} at {at}, and n{other} {first}, although the client had sent the request once")
+            });
         }
         if !made.is_empty() {
-            self.done_twice.insert(request);
+            self.done_twice.insert(request, is_repeated);
         }
         made.push(now);
     }
 
-    pub fn is_done_twice(&self, request: RequestId) -> bool {
-        self.done_twice.contains(&request)
+    /// Returns whether `request` was done twice because its client had repeated it.
+    pub fn is_excused(&self, request: RequestId) -> bool {
+        self.done_twice.get(&request) == Some(&true)
     }
 
     pub fn done_twice_count(&self) -> u64 {
@@ -134,7 +147,7 @@ mod tests {
         let dot = dot(node.into(), counter);
         let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
         oracle.on_client_request(NodeId(node.into()), issued.request);
-        oracle.on_dot_issued(issued, held, |_| false, findings);
+        oracle.on_dot_issued(issued, (held, true), |_| false, findings);
     }
 
     #[test]
@@ -146,7 +159,7 @@ mod tests {
             let (at_ns, dot) = (u64::from(node) * 1_000_000, dot(node.into(), 1));
             oracle.on_dot_issued(
                 IssuedDot { at_ns, node, key: &key(), dot, request },
-                None,
+                (None, true),
                 |_| false,
                 findings,
             );

@@ -9,19 +9,21 @@
 //!   and their unanswered requests use. In each partition, the homes that a get asks by one version must contain a
 //!   complete set of homes that a put must reach by the other version.
 //!
-//! The promise does not apply after the commits of two operators have collided, nor after an old copy of a disk was put
-//! back. If a fault destroys the data of a node, or removes a node from the cluster, earlier writes are exempt too.
+//! Two kinds of writes are exempt. The first are those that were acknowledged before a fault took a copy of their key.
+//! The others are those that were acknowledged while rival rings were in use, or before: after the commits of two operators
+//! have collided, or an old copy of a disk has brought an old ring back. That ends when all nodes rest on one ring.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cartwheel_check::WriteId;
+use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::ring::{Partition, Ring, RingVersion};
 use cartwheel_core::{Answer, Key};
 
 use super::reaped_tombstones::ReapedTombstones;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+use crate::simulator::Process;
 use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::{Truth, WriteSet};
 
@@ -29,7 +31,7 @@ use crate::simulator::workload::{Truth, WriteSet};
 pub struct OverlapOracle {
     rings: BTreeMap<RingVersion, Ring>,
     compared: BTreeSet<(RingVersion, RingVersion)>,
-    /// Two commits have collided, or an old ring version has returned.
+    /// Two commits have collided, or an old ring version has returned, and the nodes do not yet rest on one ring.
     is_contested: bool,
     acked: Lookup<Key, Arc<AckedWrites>>,
     puts: Lookup<(NodeId, RequestId), Ring>,
@@ -45,6 +47,8 @@ struct AckedWrites {
     /// The writes by the number of homes that acknowledged them. If a put had to reach two sets of homes, the lower
     /// number counts.
     by_homes: Vec<WriteSet>,
+    /// The writes that a get may miss, by the reason.
+    exempt: BTreeMap<Exemption, WriteSet>,
 }
 
 #[derive(Debug)]
@@ -72,7 +76,7 @@ impl OverlapOracle {
         by: &[NodeId],
     ) {
         let (Some(then), Some(now)) = (self.puts.get(&(node, request)), snapshot.ring(node)) else { return };
-        let (Some(place), false) = (snapshot.truth.place(write), self.is_contested) else { return };
+        let Some(place) = snapshot.truth.place(write) else { return };
         let n = snapshot.replicas(node, key);
         let sets =
             [then, now].into_iter().flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n));
@@ -80,8 +84,8 @@ impl OverlapOracle {
         // A pending get keeps the set of writes that were acknowledged when it began.
         let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
         if acked.n != n {
-            *acked =
-                AckedWrites { n, example: None, by_homes: vec![WriteSet::default(); usize::from(n) + 1] };
+            let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
+            *acked = AckedWrites { n, by_homes, ..AckedWrites::default() };
         }
         acked.example = Some(write);
         acked.by_homes[homes.min(usize::from(n))].insert(place);
@@ -103,15 +107,26 @@ impl OverlapOracle {
         findings: &mut Findings,
     ) {
         let Some(get) = self.gets.remove(&(node, call)) else { return };
-        let (Some(answer), Some(now), false) = (answer, snapshot.ring(node), self.is_contested) else {
+        let (Some(answer), Some(now)) = (answer, snapshot.ring(node)) else {
             return;
         };
         let partition = now.partition(get.key.token());
         let count = |ring: &Ring| count_homes(ring.read_homes(partition, get.acked.n), &answer.by);
         let homes = count(&get.ring).min(count(now));
-        let shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
-        let Some(write) = get.acked.find_missing(snapshot.truth, &shown, homes) else { return };
-        findings.add(Promise::Overlap, || {
+        let mut shown = reaped_tombstones.shown_by(snapshot.truth, &get.key, &answer.siblings);
+        findings.count(Promise::Overlap, 1);
+        let Some(mut write) = get.acked.find_missing(snapshot.truth, &shown, homes) else { return };
+        if self.is_contested {
+            return findings.exempt(Exemption::RivalRings);
+        }
+        for (exemption, writes) in self.acked.get(&get.key).iter().flat_map(|acked| &acked.exempt) {
+            shown.join(writes);
+            let Some(other) = get.acked.find_missing(snapshot.truth, &shown, homes) else {
+                return findings.exempt(*exemption);
+            };
+            write = other;
+        }
+        findings.add_missing(Promise::Overlap, &get.key, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} in the name of {by}, a quorum of the \
@@ -123,17 +138,41 @@ impl OverlapOracle {
         });
     }
 
-    /// A fault destroyed data. The acknowledged writes of `key` may be lost. If `key` is `None`, this applies to all
-    /// keys.
-    pub fn on_data_lost(&mut self, key: Option<&Key>) {
-        let is_lost = |of: &Key| key.is_none_or(|key| key == of);
-        self.acked.retain(|of, _| !is_lost(of));
-        self.gets.retain(|_, get| !is_lost(&get.key));
+    /// A fault has destroyed copies of the keys for which `is_lost` is true.
+    pub fn on_data_lost(&mut self, is_lost: impl Fn(&Key) -> bool) {
+        self.exempt(Exemption::CopyLost, is_lost);
     }
 
-    /// The restored disk has an old ring version on it.
-    pub fn on_disk_restored(&mut self) {
+    fn exempt(&mut self, exemption: Exemption, is_selected: impl Fn(&Key) -> bool) {
+        self.acked.retain(|key, acked| {
+            if is_selected(key) {
+                let AckedWrites { by_homes, exempt, .. } = Arc::make_mut(acked);
+                by_homes.iter().for_each(|writes| exempt.entry(exemption).or_default().join(writes));
+            }
+            true
+        });
+    }
+
+    pub fn on_rings_collided(&mut self) {
         self.is_contested = true;
+    }
+
+    /// The restored disk has an old ring on it, if the ring has ever changed.
+    pub fn on_disk_restored(&mut self) {
+        self.is_contested |= !self.rings.is_empty();
+    }
+
+    /// Ends a contest of rings when all nodes rest on the same one.
+    pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        let resting_ring = |process: &Process| {
+            let status = process.status().filter(|status| status.serves() && status.membership_idle())?;
+            (status.handoff_open() + status.fetches() == 0).then(|| status.oldest_ring())
+        };
+        let rings = snapshot.processes.iter().filter(|process| !process.is_gone()).map(resting_ring);
+        if self.is_contested && matches!(Vec::from_iter(BTreeSet::from_iter(rings))[..], [Some(_)]) {
+            self.is_contested = false;
+            self.exempt(Exemption::RivalRings, |_| true);
+        }
     }
 
     pub fn on_crash(&mut self, node: NodeId) {
@@ -156,7 +195,7 @@ impl OverlapOracle {
     fn add_ring(&mut self, ring: &Ring) {
         let version = ring.version();
         let has_rival = self.rings.keys().any(|known| known.epoch == version.epoch && *known != version);
-        self.is_contested |= has_rival;
+        self.is_contested |= has_rival && !self.rings.contains_key(&version);
         self.rings.insert(version, ring.clone());
     }
 
@@ -168,12 +207,16 @@ impl OverlapOracle {
         writer: RingVersion,
         findings: &mut Findings,
     ) {
-        if self.is_contested || !self.compared.insert((reader, writer)) {
+        if !self.compared.insert((reader, writer)) {
             return;
         }
         let (Some(read), Some(written)) = (self.rings.get(&reader), self.rings.get(&writer)) else { return };
         // A bucket may have fewer than N homes, and each number of homes gives different sets. Check all of them.
+        findings.count(Promise::Overlap, 1);
         let Some(partition) = (1..=snapshot.n).find_map(|n| find_gap(read, written, n)) else { return };
+        if self.is_contested {
+            return findings.exempt(Exemption::RivalRings);
+        }
         findings.add(Promise::Overlap, || {
             format!(
                 "at {} gets still go by {reader} and puts by {writer}, whose quorums of partition {} need not meet",
@@ -250,7 +293,12 @@ mod tests {
         let second = history.write(&[first]);
         let snapshot = history.snapshot(0);
         let place = |write| snapshot.truth.place(write).unwrap();
-        let mut acked = AckedWrites { n: 3, example: Some(second), by_homes: vec![WriteSet::default(); 4] };
+        let mut acked = AckedWrites {
+            n: 3,
+            example: Some(second),
+            by_homes: vec![WriteSet::default(); 4],
+            ..AckedWrites::default()
+        };
         acked.by_homes[2].insert(place(second));
         let find_missing = |shown: &[WriteId], homes| {
             let mut places = WriteSet::default();

@@ -59,8 +59,6 @@ struct PendingGet {
 
 #[derive(Debug, Default)]
 pub struct QuorumOracle {
-    r: Quorum,
-    w: Quorum,
     puts: BTreeMap<(NodeId, CallId), PendingPut>,
     /// The time at which each put was first received, and the number of nodes that it required then. A repeated put may
     /// join an attempt that runs since then.
@@ -73,25 +71,24 @@ pub struct QuorumOracle {
 }
 
 impl QuorumOracle {
-    /// `r` and `w` are the cluster's default quorums.
-    pub fn new(r: Quorum, w: Quorum) -> Self {
-        Self { r, w, ..Self::default() }
-    }
-
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
         let (at_ns, key) = (snapshot.at_ns, request.key.clone());
-        let n = snapshot.replicas(node, &key);
+        let Some(props) = snapshot.status(node).map(|status| status.effective_props_of_key(&key)) else {
+            return;
+        };
+        let n = props.n;
         match &request.op {
             ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
-                let needs = quorum_needs(n, options.w, self.w, options.pw, options.sloppy);
+                let needs =
+                    quorum_needs(n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy);
                 self.first_received.get_or_insert_with(request.request, || (at_ns, needs.total));
                 self.puts
                     .insert((node, request.call), PendingPut { at_ns, request: request.request, key, needs });
             }
             ClientOp::Get(options) => {
                 let ReadOptions { r, pr, sloppy, notfound_ok, .. } = *options;
-                let needs = quorum_needs(n, r, self.r, pr, sloppy);
-                let notfound_ok = notfound_ok.unwrap_or(true);
+                let needs = quorum_needs(n, r, props.r, pr.or(Some(props.pr)), sloppy);
+                let notfound_ok = notfound_ok.unwrap_or(props.notfound_ok);
                 let (answers, digests) = (Vec::new(), Vec::new());
                 let get = PendingGet { at_ns, key, needs, notfound_ok, answers, digests };
                 self.gets.insert((node, request.call), get);
@@ -168,24 +165,26 @@ impl QuorumOracle {
         // A node repeats its first response to a repeated request, even after the write was deleted and reaped.
         let write = snapshot.truth.of_request(request);
         let is_reaped = write.is_some_and(|write| reaped_tombstones.is_optional(snapshot.truth, &key, write));
-        let problem = find_quorum_problem(needs, &homes, &answer.by)
-            .or_else(|| find_missing_write(snapshot.truth, request, dot, state))
-            .or_else(|| {
-                answer.by.iter().find_map(|&by| {
-                    let claim = Claim { node: by, key: &key, state, since_ns: at_ns };
-                    if by != node && !has_acknowledged(by) {
-                        Some(format!("{by} has not confirmed it to {node}"))
-                    } else if !is_reaped && !claim.holds(snapshot, losses) {
-                        Some(format!("{by} does not hold it durably"))
-                    } else {
-                        None
-                    }
-                })
-            });
+        let sentence = |problem: String| describe(snapshot.at_ns, node, &key, Some(dot), answer, &problem);
+        findings.count(Promise::QuorumTruth, 1);
+        if let Some(problem) = find_quorum_problem(needs, &homes, &answer.by) {
+            findings.add(Promise::QuorumTruth, || sentence(problem));
+            return Some(PendingPut { at_ns, request, key, needs });
+        }
+        let problem = find_missing_write(snapshot.truth, request, dot, state).or_else(|| {
+            answer.by.iter().find_map(|&by| {
+                let claim = Claim { node: by, key: &key, state, since_ns: at_ns };
+                if by != node && !has_acknowledged(by) {
+                    Some(format!("{by} has not confirmed it to {node}"))
+                } else if !is_reaped && !claim.holds(snapshot, losses) {
+                    Some(format!("{by} does not hold it durably"))
+                } else {
+                    None
+                }
+            })
+        });
         if let Some(problem) = problem {
-            findings.add(Promise::QuorumTruth, || {
-                describe(snapshot.at_ns, node, &key, Some(dot), answer, &problem)
-            });
+            findings.add_missing(Promise::QuorumTruth, &key, || sentence(problem));
         }
         Some(PendingPut { at_ns, request, key, needs })
     }
@@ -201,7 +200,9 @@ impl QuorumOracle {
         let Some(answer) = answer else { return };
         get.needs = get.needs.relaxed_for(snapshot.replicas(node, &get.key));
         let homes = snapshot.first_homes(&get.key, get.needs.n);
-        if let Some(problem) = find_get_problem(snapshot.truth, &get, &homes, answer) {
+        findings.count(Promise::QuorumTruth, 1);
+        let keeps_one_value = findings.one_value.period(&get.key).is_some();
+        if let Some(problem) = find_get_problem(snapshot.truth, &get, &homes, answer, keeps_one_value) {
             findings.add(Promise::QuorumTruth, || {
                 describe(snapshot.at_ns, node, &get.key, None, answer, &problem)
             });
@@ -219,7 +220,11 @@ fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, s
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.
     let default = if let Quorum::Count(count) = default { Quorum::Count(count.min(n)) } else { default };
-    let homes = homes.map_or(0, |homes| resolve(homes, Quorum::Majority));
+    let homes = match homes {
+        None | Some(Quorum::Default) => 0,
+        Some(Quorum::Count(count)) => count.min(n).into(),
+        Some(homes) => resolve(homes, Quorum::Majority),
+    };
     QuorumNeeds { n, total: resolve(quorum, default), homes, sloppy }
 }
 
@@ -261,18 +266,27 @@ fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Sibli
     (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
-fn find_get_problem(truth: &Truth, get: &PendingGet, homes: &[NodeId], answer: &Answer) -> Option<String> {
+/// If the bucket `keeps_one_value`, the response may contain a later version instead of the one that a node has sent.
+fn find_get_problem(
+    truth: &Truth,
+    get: &PendingGet,
+    homes: &[NodeId],
+    answer: &Answer,
+    keeps_one_value: bool,
+) -> Option<String> {
     let PendingGet { needs, notfound_ok, answers, digests, .. } = get;
     // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not matter.
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
     let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
+    let latest = |state: &Siblings| state.versions().iter().map(|version| version.written_at).max();
     let is_unsupported = |by: &&NodeId| {
         let counts_empty = *notfound_ok && homes.contains(by);
         !answers.iter().any(|(node, held)| {
             let has_digest = || digests.iter().any(|(node, digest)| node == *by && *digest == held.digest());
             (node == *by || has_digest())
                 && (counts_empty || !held.is_empty())
-                && covers(truth, &answer.siblings, held)
+                && (covers(truth, &answer.siblings, held)
+                    || (keeps_one_value && latest(&answer.siblings) >= latest(held)))
         })
     };
     let is_known = |dot| answers.iter().any(|(_, held)| held.versions().iter().any(|held| held.dot == dot));
@@ -331,6 +345,7 @@ mod tests {
             get,
             &HOMES,
             &Answer { siblings: siblings.clone(), seen: None, dot: None, by },
+            false,
         )
     }
 

@@ -39,6 +39,13 @@ impl ReapedTombstones {
         }
     }
 
+    /// All nodes have old copies of their disks, which may be older than the deletes.
+    pub fn on_rollback(&mut self) {
+        for known in self.keys.values_mut() {
+            (known.partly_reaped, known.superseded) = Default::default();
+        }
+    }
+
     /// Returns the writes that a get of `key` accounts for if it returns `state`: those that the state knows, and those
     /// that gets need not return any more.
     pub fn shown_by(&self, truth: &Truth, key: &Key, state: &Siblings) -> WriteSet {

@@ -6,7 +6,6 @@
 //!
 //! There are these exceptions:
 //!
-//! - If operators commit two rings at the same time, the promise does not apply to the run.
 //! - Fallbacks are not checked, because they hand their copies over to the homes.
 //! - If a fault took a copy from a home, earlier acknowledgements of that home do not count.
 //! - Gets need not return what the client of a reaped delete had seen.
@@ -27,8 +26,6 @@ pub struct RegularOracle {
     /// The writes by home. The homes are sorted.
     acked: Lookup<Key, Vec<(NodeId, Arc<AckedWrites>)>>,
     gets: Lookup<(NodeId, CallId), PendingGet>,
-    /// Operators have committed a ring on both sides of a partition. Nothing is lost, but any get may miss writes.
-    pub is_forked: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -88,12 +85,13 @@ impl RegularOracle {
         // A node that is no longer a home answers like a fallback.
         let asked = snapshot.read_homes(node, &get.key);
         let has_answered = |home: &NodeId| answer.by.contains(home) && asked.contains(home);
+        findings.count(Promise::Regular, get.acked.iter().any(|(home, _)| has_answered(home)).into());
         let missing = get.acked.iter().filter(|(home, _)| has_answered(home)).find_map(|(home, acked)| {
             let place = acked.writes.without(&shown).next()?;
             Some((snapshot.truth.write_at(acked.example?, place)?, home))
         });
         let Some((write, home)) = missing else { return };
-        findings.add(Promise::Regular, || {
+        findings.add_missing(Promise::Regular, &get.key, || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} in the name of {by} without {write}, \

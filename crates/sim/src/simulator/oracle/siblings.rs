@@ -1,29 +1,65 @@
 //! Checks the promise `SiblingBound` during a run: of two siblings on one disk, neither was written by a client that
 //! had seen the other. A key therefore never has more siblings than concurrent writes.
 //!
-//! Pruned causal histories and requests that were done twice cause false siblings, but no loss. They are not reported.
+//! A write is exempt if its own dot was pruned from a past, or if its client has repeated it and it was done twice.
+
+use std::collections::BTreeSet;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
-use cartwheel_core::version::{Siblings, Version};
+use cartwheel_core::replica::Change;
+use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
+use super::contexts::ContextOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::simulator::workload::Truth;
 
-/// Remembers the writes that can cause harmless false siblings.
 #[derive(Debug, Default)]
 pub struct SiblingOracle {
-    pruned: Vec<WriteId>,
+    /// The writes whose dots a coordinator has rightly pruned from a past.
+    forgotten: BTreeSet<WriteId>,
 }
 
 impl SiblingOracle {
-    pub fn on_past_pruned(&mut self, write: WriteId) {
-        self.pruned.push(write);
+    /// A coordinator has applied a write with `context`, and may keep `entries_max` entries of its past. It must not
+    /// prune an actor while it keeps an older one of the same store that has no version in the record.
+    pub fn on_coordinated(
+        &mut self,
+        contexts: &ContextOracle,
+        key: &Key,
+        (context, entries_max): (&VersionVector, usize),
+        before: &Siblings,
+        change: &Change,
+    ) {
+        let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
+        let Some(past) =
+            version.map(|version| &version.past).filter(|past| past.entries().len() >= entries_max)
+        else {
+            return;
+        };
+        let is_parent = |actor| before.versions().iter().any(|version| version.dot.actor == actor);
+        let keeps_older = |pruned: Actor| {
+            let of_store = past.entries().iter().filter(|kept| kept.actor.store == pruned.store);
+            of_store.map(|kept| kept.actor).any(|kept| kept < pruned && !is_parent(kept))
+        };
+        // In a bucket with one value, a write also replaces versions that are not in its context.
+        let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
+        let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
+        let is_pruned = |dot: &&Dot| !past.contains(**dot) && !keeps_older(dot.actor);
+        for last in known.filter(is_pruned) {
+            // The earlier writes of the actor were forgotten together with the latest one that is known here.
+            let new = contexts.writes_through(key, *last).take_while(|write| !self.forgotten.contains(write));
+            let new: Vec<WriteId> = new.collect();
+            self.forgotten.extend(new);
+        }
     }
 
-    /// A write may return if a causal history that contained it was pruned.
-    pub fn may_return(&self, truth: &Truth, write: WriteId) -> bool {
-        self.pruned.iter().any(|pruned| truth.has_seen(*pruned, write))
+    pub fn forgotten(&self) -> &BTreeSet<WriteId> {
+        &self.forgotten
+    }
+
+    pub fn may_return(&self, write: WriteId) -> bool {
+        self.forgotten.contains(&write)
     }
 
     pub fn on_update(
@@ -57,7 +93,7 @@ impl SiblingOracle {
 
     fn find_false_pair(&self, truth: &Truth, old: &Version, newer: &Version) -> Option<(WriteId, WriteId)> {
         let pair = (truth.of_version(old)?, truth.of_version(newer)?);
-        (truth.has_seen(pair.1, pair.0) && !self.may_return(truth, pair.0)).then_some(pair)
+        (truth.has_seen(pair.1, pair.0) && !self.may_return(pair.0)).then_some(pair)
     }
 }
 
@@ -70,10 +106,10 @@ mod tests {
     fn check_siblings(pruned: bool, twice: bool) -> Vec<String> {
         let mut history = TestHistory::new(3);
         let first = history.write(&[]);
-        let second = history.write(&[first]);
+        history.write(&[first]);
         let mut oracle = SiblingOracle::default();
         if pruned {
-            oracle.on_past_pruned(second);
+            oracle.forgotten.insert(first);
         }
         let before = siblings(&[version(dot(1, 1), &[], 1)]);
         let after = siblings(&[version(dot(1, 1), &[], 1), version(dot(2, 1), &[], 2)]);

@@ -5,6 +5,7 @@ use crate::simulator::disk::Disk;
 
 /// Checks all hash trees of `node` (counted from 1). `what` says when: `after a crash`.
 pub fn check(at_ns: u64, node: u32, what: &str, disk: &Disk, findings: &mut Findings) {
+    findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {
         findings.add(Promise::TreeTruth, || {
             let (at, partition) = (seconds(at_ns), partition.0);

@@ -1,6 +1,7 @@
 //! Chooses the changes that clients make to data types. They depend only on the request ids, so they survive shrinking.
 
 use bytes::Bytes;
+use cartwheel_check::KeyKind;
 use cartwheel_core::Answer;
 use cartwheel_core::datatype::{
     DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Op, SetOp, State,
@@ -12,6 +13,9 @@ use crate::scenario::TypeSpec;
 
 /// The number of different elements. It is small, so that clients add and remove the same elements.
 const ELEMENTS: u64 = 8;
+/// One add in four takes one of this many rare elements. Most of them are added once, so that a client knows which add
+/// it removes.
+const RARE_ELEMENTS: u64 = 256;
 /// Increments are drawn from a range so large that different sets of a few increments have different sums.
 const AMOUNTS: u64 = 1_000_000_007;
 
@@ -49,6 +53,20 @@ const SET: &str = "set";
 const REGISTER: &str = "name";
 const MAP: &str = "map";
 
+/// Returns the parts of a value that clients change.
+pub(super) fn fields(of: TypeSpec) -> Vec<(Path, KeyKind)> {
+    match of {
+        TypeSpec::Counter => vec![(Path::new(), KeyKind::Counter)],
+        TypeSpec::Set => vec![(Path::new(), KeyKind::Set)],
+        TypeSpec::Map => vec![
+            (vec![COUNTER], KeyKind::Counter),
+            (vec![SET], KeyKind::Set),
+            (vec![REGISTER], KeyKind::Register),
+            (vec![MAP, SET], KeyKind::Set),
+        ],
+    }
+}
+
 /// Returns the change that `request` makes without reading first.
 pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     let drawn = random_bits(request);
@@ -69,7 +87,8 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     }
 }
 
-/// Returns the change that `request` makes after reading: it removes a part of the value, if there is any.
+/// Returns the change that `request` makes after reading: it removes a part of the value, if there is any, or
+/// replaces the value of a register.
 pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option<(Op, Context)> {
     let value = MergedValue::of_any(&read.siblings)?;
     let drawn = random_bits(request);
@@ -78,9 +97,12 @@ pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option
             let element = nth(set.elements(), drawn)?;
             Op::Set(SetOp { adds: Vec::new(), removes: vec![element] })
         }
+        (TypeSpec::Map, State::Map(_)) if drawn.is_multiple_of(3) => {
+            update(REGISTER, FieldOp::Register(Bytes::from(drawn.to_string())))
+        }
         (TypeSpec::Map, State::Map(_)) if drawn.is_multiple_of(2) => {
             let FieldValue::Set(set) = field_at(&value, &[SET], FieldKind::Set)? else { return None };
-            let removes = vec![nth(set.elements(), drawn / 2)?];
+            let removes = vec![nth(set.elements(), drawn / 6)?];
             update(SET, FieldOp::Set(SetOp { adds: Vec::new(), removes }))
         }
         (TypeSpec::Map, State::Map(_)) => {
@@ -131,12 +153,13 @@ pub fn counter_value(value: &DataType, path: &Path) -> i128 {
     }
 }
 
-pub fn contains_element(value: &DataType, path: &Path, element: &Bytes) -> bool {
-    match (value.state(), field_at(value, path, FieldKind::Set)) {
-        (State::Set(set), _) if path.is_empty() => set.0.contains_key(element),
-        (_, Some(FieldValue::Set(set))) => set.0.contains_key(element),
-        _ => false,
-    }
+pub fn elements<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+    let set = match (value.state(), field_at(value, path, FieldKind::Set)) {
+        (State::Set(set), _) if path.is_empty() => Some(set),
+        (_, Some(FieldValue::Set(set))) => Some(set),
+        _ => None,
+    };
+    set.into_iter().flat_map(|set| set.elements())
 }
 
 pub fn register_value(value: &DataType, path: &Path) -> Option<Bytes> {
@@ -174,7 +197,8 @@ fn field_name(name: &Bytes) -> Option<&'static str> {
 }
 
 fn element(drawn: u64) -> Bytes {
-    Bytes::from(format!("e{}", drawn % ELEMENTS))
+    let number = if drawn >> 62 == 0 { ELEMENTS + (drawn >> 32) % RARE_ELEMENTS } else { drawn % ELEMENTS };
+    Bytes::from(format!("e{number}"))
 }
 
 /// The bits are always the same for one request.

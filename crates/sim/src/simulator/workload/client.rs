@@ -22,6 +22,8 @@ pub struct OutgoingRequest {
     pub op: ClientOp,
     /// The client crashes after this time, unless it has received the response before.
     pub crash_after: Option<Span>,
+    /// `None` stands for the `request_timeout` of the node.
+    pub timeout: Option<Span>,
 }
 
 #[derive(Debug)]
@@ -67,6 +69,9 @@ pub struct PendingRequest {
     pub began_ns: u64,
     pub request: RequestId,
     pub attempts: u32,
+    /// The time at which the last attempt began.
+    pub sent_ns: u64,
+    pub timeout: Option<Span>,
     pub node: usize,
     /// A node may have carried out a failed attempt.
     pub maybe_done: bool,

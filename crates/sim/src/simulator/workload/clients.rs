@@ -1,8 +1,9 @@
 //! Runs the loop of all clients: each begins a visit, sends requests, retries them, and records the outcome.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeInclusive;
 
-use cartwheel_check::{History, Operation, Outcome, WriteId};
+use cartwheel_check::{self as check, Failure, History, KeyHistory, Operation, Outcome, WriteId};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
@@ -11,6 +12,7 @@ use super::arrivals::Arrivals;
 use super::changes::{self, Change};
 use super::client::{Action, Client, KeyView, NextStep, OutgoingRequest, PendingRequest, PendingWrite};
 use super::keyspace::Keyspace;
+use super::log::RequestLog;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
 use crate::scenario::{Counter, KindSpec, RequestSpec, VisitAction, VisitSpec, WorkloadSpec};
@@ -34,6 +36,7 @@ pub struct Clients {
     /// The puts that clients made without reading the key in the same visit, each with the time at which it began.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
     history: History,
+    pub(crate) log: RequestLog,
     gets: Tally,
     puts: Tally,
     counters: BTreeMap<Counter, u64>,
@@ -66,6 +69,7 @@ impl Clients {
             memory: BTreeMap::new(),
         };
         Self {
+            log: RequestLog::new(&spec.kind, &keyspace),
             keyspace,
             clients: (0..spec.clients).map(client).collect(),
             spec: spec.clone(),
@@ -99,6 +103,30 @@ impl Clients {
     /// Returns the writes as their clients know them.
     pub fn history(&self) -> &History {
         &self.history
+    }
+
+    /// Returns everything that the clients have sent and got, for the judges. Call this once, at the end of the run.
+    pub fn take_key_histories(&mut self) -> Vec<KeyHistory> {
+        self.log.take_histories()
+    }
+
+    /// Returns the writes that overlap one of the periods which an operator has undone. Changes of data types among them no
+    /// longer count as acknowledged in the ground truth.
+    pub(crate) fn undo(&mut self, periods: &[RangeInclusive<u64>]) -> BTreeSet<WriteId> {
+        let undone: BTreeSet<WriteId> =
+            periods.iter().flat_map(|period| self.log.writes_during(period)).collect();
+        self.truth.undo_changes(|request| self.log.change_of(request).is_some_and(|id| undone.contains(&id)));
+        undone
+    }
+
+    /// Records a read after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is counted from 0.
+    pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
+        self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
+    }
+
+    /// Records what the current attempt of a write would have needed. Call this before the client gets the error.
+    pub fn explain_failure(&mut self, client: usize, failure: Failure) {
+        self.log.explain_attempt(client, failure);
     }
 
     /// Returns the ground truth, which records the writes that the client of each write had seen.
@@ -168,7 +196,9 @@ impl Clients {
                 self.count(Counter::BlindPuts);
                 match self.spec.kind {
                     KindSpec::DataTypes { of, .. } => {
-                        let op = changes::blind_change(of, self.next_request(client));
+                        let request = self.next_request(client);
+                        let op = changes::blind_change(of, request);
+                        self.log.begin_change(client, key, request, &op, None);
                         Action::Changing { op, context: None }
                     }
                     _ => Action::Writing(self.write_items(client, key, KeyView::default(), Items::default())),
@@ -189,7 +219,7 @@ impl Clients {
             self.overwrites.insert(write.id, now_ns);
         }
         let request = self.choose_request(client, matches!(action, Action::Reading { .. }));
-        self.start_request(client, key, arrival_ns, action, request)
+        self.start_request(client, key, (arrival_ns, now_ns), action, request)
     }
 
     fn end_visit(&mut self, client: usize, now_ns: u64) -> NextStep {
@@ -218,7 +248,7 @@ impl Clients {
         &mut self,
         client: usize,
         key: usize,
-        began_ns: u64,
+        (began_ns, sent_ns): (u64, u64),
         action: Action,
         request: RequestSpec,
     ) -> OutgoingRequest {
@@ -228,12 +258,18 @@ impl Clients {
         state.requests += 1;
         if let Action::Writing(write) = &action {
             self.truth.set_request(write.id, request);
+            let change =
+                if write.value == Value::Tombstone { check::Change::Delete } else { check::Change::Put };
+            self.log.begin_write(client, key, write.id, change, write.seen.writes.iter().copied().collect());
         }
+        self.log.begin_attempt(client, node as usize - 1, sent_ns);
         state.pending = Some(PendingRequest {
             key,
             began_ns,
             request,
             attempts: 1,
+            sent_ns,
+            timeout: None,
             node: node as usize - 1,
             maybe_done: false,
             action,
@@ -260,6 +296,8 @@ impl Clients {
         // The request does not last longer because its client is down.
         pending.began_ns += crash.lasts.ns();
         pending.node = crash.node as usize - 1;
+        pending.sent_ns += crash.after.ns() + crash.lasts.ns();
+        self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.truth.mark_repeated(pending.request);
         self.count(Counter::ClientCrashes);
         crash.lasts.ns()
@@ -268,7 +306,7 @@ impl Clients {
     /// Returns the request that `client` sends now, for the first attempt or for a retry.
     pub fn ask(&self, client: usize) -> OutgoingRequest {
         let pending = self.clients[client].pending.as_ref().expect("a client asks during a visit");
-        let PendingRequest { sloppy, primary, .. } = *pending;
+        let PendingRequest { node, request, sloppy, primary, timeout, .. } = *pending;
         let write_options = WriteOptions { sloppy, pw: primary, ..WriteOptions::default() };
         let op = match &pending.action {
             Action::Reading { .. } => ClientOp::Get(ReadOptions {
@@ -287,7 +325,7 @@ impl Clients {
             }
         };
         let key = self.keyspace.keys()[pending.key].clone();
-        OutgoingRequest { node: pending.node, request: pending.request, key, op, crash_after: None }
+        OutgoingRequest { node, request, key, op, crash_after: None, timeout }
     }
 
     /// Records the result of the last attempt of a request, and continues or ends the visit.
@@ -307,7 +345,10 @@ impl Clients {
         }
         if let Ok(answer) = result {
             self.remember(client, key, answer);
+            self.log.end_attempt(client, now_ns, Outcome::Acked);
+            self.log.add_read(&self.truth, key, pending.node, now_ns, &answer.siblings);
         }
+        self.log.end_write(client);
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
                 return self.continue_after_read(client, key, more, now_ns, read);
@@ -351,7 +392,7 @@ impl Clients {
         {
             let again = RequestSpec { crash: None, ..first };
             let action = Action::Reading { more: more - 1 };
-            return NextStep::Ask(self.start_request(client, key + 1, now_ns, action, again));
+            return NextStep::Ask(self.start_request(client, key + 1, (now_ns, now_ns), action, again));
         }
         if does == VisitAction::Read {
             let too_many = read.siblings.versions().len() >= VERSIONS_MAX && !self.scripted;
@@ -361,20 +402,29 @@ impl Clients {
             self.choose_action(client, VisitAction::Add);
         }
         let action = match self.spec.kind {
-            KindSpec::DataTypes { of, .. } => match changes::removal(of, self.next_request(client), read) {
-                Some((op, context)) => Action::Changing { op, context: Some(context) },
-                None => return self.end_visit(client, now_ns),
-            },
+            KindSpec::DataTypes { of, .. } => {
+                let request = self.next_request(client);
+                let Some((op, context)) = changes::removal(of, request, read) else {
+                    return self.end_visit(client, now_ns);
+                };
+                self.log.begin_change(client, key, request, &op, Some((&read.siblings, now_ns)));
+                Action::Changing { op, context: Some(context) }
+            }
             _ => Action::Writing(self.decide(client, key, read)),
         };
         let request = self.choose_request(client, false);
-        NextStep::Ask(self.start_request(client, key, now_ns, action, request))
+        NextStep::Ask(self.start_request(client, key, (now_ns, now_ns), action, request))
     }
 
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
         let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
         pending.maybe_done |= failure.is_maybe_done();
+        self.log.end_attempt(
+            client,
+            now_ns,
+            if failure.is_maybe_done() { Outcome::Unknown } else { Outcome::Refused },
+        );
         if pending.attempts > self.spec.retries {
             return self.end_request(client, now_ns, Err(failure));
         }
@@ -383,6 +433,8 @@ impl Clients {
         }
         pending.attempts += 1;
         pending.node = (pending.node + 1) % self.nodes;
+        pending.sent_ns = now_ns;
+        self.log.begin_attempt(client, pending.node, now_ns);
         NextStep::Ask(self.ask(client))
     }
 }

@@ -7,29 +7,25 @@
 //! A client that reads before it writes replaces only what it has read. Its writes overwrite nothing else.
 
 use cartwheel_check::{LostWrite, WriteId};
+use cartwheel_core::Key;
 
 use super::Clients;
-use crate::scenario::Scenario;
 
 impl Clients {
     /// Removes the writes from `lost` that later puts have overwritten. `replacement` returns the write for which the
-    /// nodes dropped a lost one.
+    /// nodes dropped a lost one, and `one_value_since` the time since which a key keeps one value.
     pub(crate) fn remove_overwritten(
         &self,
-        scenario: &Scenario,
         lost: &mut Vec<LostWrite>,
         replacement: impl Fn(WriteId) -> Option<(WriteId, u64)>,
+        one_value_since: impl Fn(&Key) -> Option<u64>,
     ) {
-        let is_in =
-            |key: &str, bucket| key.starts_with(&format!("{}/", scenario.workload.kind.bucket(bucket)));
         lost.retain(|LostWrite { write, .. }| {
             let Some((by, dropped_ns)) = replacement(write.id) else { return true };
             let is_replaced_later =
                 self.overwrites.get(&by).is_some_and(|began_ns| *began_ns >= write.ended_ns);
-            let mut buckets = 0..scenario.workload.buckets;
-            let forgets =
-                buckets.any(|bucket| is_in(&write.key, bucket) && scenario.forgets_in(bucket, dropped_ns));
-            !(is_replaced_later && forgets)
+            let since_ns = self.truth.key_of(write.id).and_then(|key| one_value_since(&self.keys()[key]));
+            !(is_replaced_later && since_ns.is_some_and(|ns| ns <= dropped_ns))
         });
     }
 }

@@ -21,13 +21,9 @@ pub enum AttemptFailure {
 impl AttemptFailure {
     pub fn is_maybe_done(&self) -> bool {
         match self {
-            Self::Error(error) => !matches!(
-                error,
-                ClientError::Overloaded { .. }
-                    | ClientError::Invalid(_)
-                    | ClientError::StorageFailed
-                    | ClientError::SiblingsTooLarge { .. }
-            ),
+            Self::Error(error) => {
+                matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
+            }
             Self::Unreachable => false,
             Self::Disconnected => true,
         }

@@ -190,6 +190,16 @@ impl Truth {
         by.key == write.key && by.place != write.place && by.known_writes.contains(write.place)
     }
 
+    /// Returns the index of the key of `write`.
+    pub(crate) fn key_of(&self, write: WriteId) -> Option<usize> {
+        self.get(write).map(|write| write.key)
+    }
+
+    /// The changes for which `is_undone` is true no longer count as acknowledged.
+    pub(super) fn undo_changes(&mut self, is_undone: impl Fn(RequestId) -> bool) {
+        self.changes.iter_mut().for_each(|(change, _)| change.is_acked &= !is_undone(change.request));
+    }
+
     pub fn is_delete(&self, write: WriteId) -> bool {
         self.get(write).is_some_and(|write| write.deletes)
     }

@@ -32,9 +32,35 @@ impl Quantiles {
 pub struct Requests {
     pub attempted: u64,
     pub succeeded: u64,
-    /// The durations of the successful requests, including retries.
+    /// The durations of the successful requests, including retries. Without any, they are 0, and `null` in JSON.
+    #[serde(with = "unknown_as_null")]
     pub latency: Quantiles,
     pub failed: Failures,
+}
+
+mod unknown_as_null {
+    use std::collections::BTreeMap;
+
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::Quantiles;
+
+    const NAMES: [&str; 5] = ["p50_us", "p95_us", "p99_us", "p999_us", "max_us"];
+
+    pub fn serialize<S: Serializer>(latency: &Quantiles, to: S) -> Result<S::Ok, S::Error> {
+        if *latency == Quantiles::default() {
+            to.collect_map(NAMES.map(|name| (name, ())))
+        } else {
+            latency.serialize(to)
+        }
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Quantiles, D::Error> {
+        let fields = BTreeMap::<String, Option<u64>>::deserialize(from)?;
+        let [p50_us, p95_us, p99_us, p999_us, max_us] =
+            NAMES.map(|name| fields.get(name).copied().flatten().unwrap_or(0));
+        Ok(Quantiles { p50_us, p95_us, p99_us, p999_us, max_us })
+    }
 }
 
 /// The numbers of failed requests by the result of the last attempt.

@@ -1,17 +1,18 @@
 //! Formats a report for the terminal.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use cartwheel_check::DivergedKey;
+use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 
 use super::{Counter, Quantiles, Report, Requests, percent};
-use crate::scenario::Promise;
 use crate::views::words::{join, seconds};
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let flaw = self.flaw.as_ref().map(|flaw| format!(", flaw {flaw}")).unwrap_or_default();
         writeln!(f, "scenario      {}, seed {}{flaw}", self.scenario, self.seed)?;
+        write!(f, "{}", self.judgement)?;
         writeln!(f, "simulated     {}, {} events", seconds(self.simulated_ns), self.events)?;
         writeln!(f, "requests      {}", requests("gets", &self.gets))?;
         writeln!(f, "              {}", requests("puts", &self.puts))?;
@@ -23,8 +24,8 @@ impl fmt::Display for Report {
             )?;
         }
         writeln!(f, "availability  {}", percent(self.availability))?;
-        writeln!(f, "latency       {}", latency("get", self.gets.latency))?;
-        writeln!(f, "              {}", latency("put", self.puts.latency))?;
+        writeln!(f, "latency       {}", latency("get", &self.gets))?;
+        writeln!(f, "              {}", latency("put", &self.puts))?;
         let count = |counter| self.count(counter);
         let siblings = count(Counter::SiblingReads);
         writeln!(f, "siblings      {siblings} reads met several versions, at most {}", self.siblings_max)?;
@@ -45,11 +46,11 @@ impl fmt::Display for Report {
             count(Counter::Suspicions)
         )?;
         writeln!(f, "faults        {}", self.faults())?;
-        let kept = self.kept_promises();
-        writeln!(f, "oracles       {} of {} hold: {}", kept.len(), self.promises.len(), kept.join(" "))?;
-        let is_listed =
-            |what: &str| kept.iter().any(|promise| what.starts_with(&format!("{promise} broken")));
-        for expectation in self.expectations.iter().filter(|expectation| !is_listed(&expectation.what)) {
+        for missed in &self.missed_faults {
+            writeln!(f, "never struck  {missed}")?;
+        }
+        self.write_oracles(f)?;
+        for expectation in self.expectations.iter().filter(|it| !it.holds || !it.what.contains(" broken: ")) {
             let holds = if expectation.holds { "holds" } else { "FAILS" };
             writeln!(f, "expectation   {holds}  {}", expectation.what)?;
         }
@@ -57,11 +58,36 @@ impl fmt::Display for Report {
         writeln!(f, "verdict       {}: {}", self.verdict, self.summary())?;
         let result = if self.expectations_hold { "as expected" } else { "NOT as expected" };
         writeln!(f, "result        {result}")?;
+        writeln!(f, "build         {}", self.build)?;
         write!(f, "trace digest  {}", self.trace_digest)
     }
 }
 
 impl Report {
+    fn write_oracles(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kept, checked) =
+            (self.kept_promises(), self.oracles.values().filter(|it| it.cases() > 0).count());
+        let with_cases = kept.iter().map(|name| format!("{name} ({})", self.oracles[name].cases()));
+        writeln!(
+            f,
+            "oracles       {} of {checked} checked ones hold: {}",
+            kept.len(),
+            join(with_cases, ", ")
+        )?;
+        self.unchecked_oracles().iter().try_for_each(|line| writeln!(f, "not checked   {line}"))
+    }
+
+    /// Returns a line for each reason why oracles were not checked.
+    pub(super) fn unchecked_oracles(&self) -> Vec<String> {
+        let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (name, ruling) in &self.oracles {
+            if let Ruling::NotChecked { why } = ruling {
+                by_reason.entry(why).or_default().push(name);
+            }
+        }
+        by_reason.iter().map(|(why, names)| format!("{}: {why}", names.join(", "))).collect()
+    }
+
     fn faults(&self) -> String {
         let injected: Vec<String> = Counter::FAULTS
             .iter()
@@ -72,6 +98,11 @@ impl Report {
     }
 
     fn findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (guarantee, ruling) in self.judgement.broken() {
+            for example in ruling.examples().iter().take(3) {
+                writeln!(f, "{:13} {example}", guarantee.to_string())?;
+            }
+        }
         for why in self.lost.iter().take(3) {
             writeln!(f, "lost          {why}.")?;
         }
@@ -79,7 +110,7 @@ impl Report {
             let (more, max) = (self.lost_writes - 3, Self::EXAMPLES_MAX);
             writeln!(f, "              ... and {more} more (--json names up to {max})")?;
         }
-        for diverged in self.diverged.iter().take(3) {
+        for diverged in self.wrongly_diverged().iter().take(3) {
             writeln!(f, "diverged      {}: {}", diverged.key, describe_copies(diverged))?;
         }
         for unfinished in self.unfinished.iter().take(8) {
@@ -94,19 +125,17 @@ impl Report {
     }
 
     pub fn summary(&self) -> String {
-        let has_merged = self.promises.get(&Promise::Merged).is_some_and(|broken| broken.count == 0);
-        let mut parts = vec![if has_merged && self.acked_writes == 0 {
-            format!("all {} acknowledged changes of data types are there", self.puts.succeeded)
-        } else if self.lost_writes == 0 {
-            format!("all {} acknowledged writes are there", self.acked_writes)
-        } else {
-            format!("{} of {} acknowledged writes were lost", self.lost_writes, self.acked_writes)
-        }];
-        parts.push(if self.diverged_keys == 0 {
-            "all replicas agree".into()
-        } else {
-            format!("{} keys differ between replicas", self.diverged_keys)
+        let mut parts: Vec<String> = self.describe_writes().into_iter().collect();
+        parts.push(match self.diverged_keys {
+            0 => "all replicas agree".into(),
+            keys if self.wrongly_diverged().is_empty() => {
+                format!("{keys} keys differ between replicas that nothing repairs")
+            }
+            keys => format!("{keys} keys differ between replicas"),
         });
+        for (guarantee, ruling) in self.judgement.broken() {
+            parts.push(format!("the guarantee {guarantee} was broken {} times", ruling.violations()));
+        }
         if !self.unfinished.is_empty() {
             parts.push(format!("{} things were still under way", self.unfinished.len()));
         }
@@ -117,6 +146,21 @@ impl Report {
             parts.push(format!("{promise} was broken {} times", broken.count));
         }
         parts.join(", ")
+    }
+
+    /// Returns `None` if another part of the summary says that writes are missing.
+    fn describe_writes(&self) -> Option<String> {
+        let is_broken = |ruling: Option<&Ruling>| ruling.is_some_and(|ruling| ruling.violations() > 0);
+        let (acked, changes) = (self.acked_writes, self.puts.succeeded);
+        Some(match self.lost_writes {
+            0 if is_broken(self.guarantee(Guarantee::Kept)) || is_broken(self.oracles.get("Merged")) => {
+                return None;
+            }
+            0 if acked > 0 => format!("all {acked} acknowledged writes are there"),
+            0 if changes > 0 => format!("all {changes} acknowledged changes of data types are there"),
+            0 => "no write was acknowledged".into(),
+            lost => format!("{lost} of {acked} acknowledged writes were lost"),
+        })
     }
 }
 
@@ -130,8 +174,11 @@ fn requests(kind: &str, requests: &Requests) -> String {
     format!("{} {kind} ({} failed)", requests.attempted, requests.failed.total())
 }
 
-fn latency(kind: &str, latency: Quantiles) -> String {
-    let Quantiles { p50_us, p99_us, p999_us, .. } = latency;
+fn latency(kind: &str, requests: &Requests) -> String {
+    if requests.succeeded == 0 {
+        return format!("{kind} unknown, because none succeeded");
+    }
+    let Quantiles { p50_us, p99_us, p999_us, .. } = requests.latency;
     format!("{kind} p50 {} p99 {} p99.9 {}", ms(p50_us), ms(p99_us), ms(p999_us))
 }
 

@@ -1,6 +1,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
+use cartwheel_check::Guarantee;
+
 use crate::scenario::Promise;
 use crate::views::report::{Report, describe_copies};
 
@@ -10,6 +12,8 @@ pub enum Symptom {
     /// Only acknowledged writes count (`NoLostAck`).
     LostWrite,
     Broken(Promise),
+    /// A judge has found a violation. An oracle that has found one too is closer to the cause.
+    Guarantee(Guarantee),
     /// At the end of the run, the replicas of more keys differ than the scenario allows.
     Diverged,
     HintsLeft,
@@ -21,6 +25,7 @@ impl Symptom {
         let mut all = vec![Self::LostWrite];
         all.extend(Promise::ALL.map(Self::Broken));
         all.extend([Promise::Merged, Promise::NoUndo].map(Self::Broken));
+        all.extend(Guarantee::ALL.map(Self::Guarantee));
         all.extend([Self::Diverged, Self::HintsLeft, Self::Unfinished]);
         all
     }
@@ -29,6 +34,7 @@ impl Symptom {
         match self {
             Self::LostWrite => "NoLostAck".into(),
             Self::Broken(promise) => promise.to_string(),
+            Self::Guarantee(guarantee) => guarantee.to_string(),
             Self::Diverged | Self::HintsLeft | Self::Unfinished => "Converge".into(),
         }
     }
@@ -52,6 +58,7 @@ impl Symptom {
         match self {
             Self::LostWrite => report.lost_writes > 0 && is_unexpected(report, "acknowledged writes lost"),
             Self::Broken(promise) => report.promises.get(&promise).is_some_and(|broken| broken.count > 0),
+            Self::Guarantee(guarantee) => report.judgement.broken().any(|(broken, _)| broken == guarantee),
             Self::Diverged => is_unexpected(report, "keys diverged"),
             Self::HintsLeft => report.hints_left > 0,
             Self::Unfinished => !report.unfinished.is_empty(),
@@ -65,6 +72,11 @@ impl Symptom {
             Self::Broken(promise) => {
                 report.promises.get(&promise).and_then(|broken| broken.examples.first().cloned())
             }
+            Self::Guarantee(guarantee) => report
+                .judgement
+                .guarantees
+                .get(&guarantee)
+                .and_then(|ruling| ruling.examples().first().cloned()),
             Self::Diverged => {
                 report.diverged.first().map(|key| format!("{}: {}", key.key, describe_copies(key)))
             }
@@ -79,6 +91,7 @@ impl Symptom {
         match self {
             Self::LostWrite => "An acknowledged write was lost",
             Self::Broken(promise) => promise.problem(),
+            Self::Guarantee(guarantee) => guarantee.problem(),
             Self::Diverged => "The copies of a key still differ after all faults have ended",
             Self::HintsLeft => "Nodes still lack writes that they had missed, although all faults have ended",
             Self::Unfinished => "The cluster did not finish its work after all faults had ended",
@@ -94,7 +107,7 @@ fn is_unexpected(report: &Report, what: &str) -> bool {
 impl fmt::Display for Symptom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::LostWrite | Self::Broken(_) => f.write_str(&self.oracle()),
+            Self::LostWrite | Self::Broken(_) | Self::Guarantee(_) => f.write_str(&self.oracle()),
             Self::Diverged => f.write_str("Converge: replicas differ"),
             Self::HintsLeft => f.write_str("Converge: hints are left"),
             Self::Unfinished => f.write_str("Converge: something is still under way"),

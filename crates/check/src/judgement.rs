@@ -1,0 +1,251 @@
+//! Defines the result of the judges: a ruling on each guarantee, and how often each exemption was used.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// A guarantee of the README. `Display` gives the name that scenario files use, such as `StaysDeleted`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Guarantee {
+    /// An acknowledged write is there, or a write whose client had seen it.
+    Kept,
+    /// A request that was sent once takes effect at most once, and a refused one not at all.
+    Once,
+    /// A write succeeds if W nodes can be reached.
+    Writable,
+    /// A read shows all concurrent versions.
+    AllShown,
+    /// Nothing comes back that was deleted, overwritten or removed.
+    StaysDeleted,
+}
+
+impl Guarantee {
+    /// The order is that of the README.
+    pub const ALL: [Self; 5] = [Self::Kept, Self::Once, Self::Writable, Self::AllShown, Self::StaysDeleted];
+
+    /// Returns the guarantee in the words of the README.
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Kept => "An acknowledged write survives",
+            Self::Once => "A write that fails may have been stored, but none takes effect twice",
+            Self::Writable => "A write is not refused as long as W nodes can be reached",
+            Self::AllShown => "If clients write the same key at the same time, all their versions are kept",
+            Self::StaysDeleted => "A deleted key does not come back",
+        }
+    }
+
+    /// Describes what has happened if the guarantee is broken.
+    pub fn problem(self) -> &'static str {
+        match self {
+            Self::Kept => "Clients no longer get an acknowledged write",
+            Self::Once => "A write took effect twice, or although it was refused",
+            Self::Writable => "A write failed although W nodes could be reached",
+            Self::AllShown => "A read lacks one of several concurrent versions",
+            Self::StaysDeleted => "Clients got something back that had been deleted or replaced",
+        }
+    }
+}
+
+impl fmt::Display for Guarantee {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// The result of one check. JSON names the variant in the field `outcome`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum Ruling {
+    /// The check found no violation.
+    Held {
+        /// There was at least one case.
+        cases: u64,
+    },
+    /// The check found at least one violation.
+    Broken {
+        /// This includes the violations.
+        cases: u64,
+        /// This includes those that `examples` leaves out.
+        violations: u64,
+        /// One sentence for each of the first violations.
+        examples: Vec<String>,
+    },
+    /// The run says nothing about the matter.
+    NotChecked {
+        /// The reason is the end of a sentence, such as `no write was acknowledged`.
+        why: String,
+    },
+}
+
+impl Ruling {
+    /// Further violations are only counted.
+    pub const EXAMPLES_MAX: usize = 20;
+
+    /// Returns 0 if nothing was checked.
+    pub fn cases(&self) -> u64 {
+        match self {
+            Self::Held { cases } | Self::Broken { cases, .. } => *cases,
+            Self::NotChecked { .. } => 0,
+        }
+    }
+
+    /// Returns 0 unless the ruling is `Broken`.
+    pub fn violations(&self) -> u64 {
+        if let Self::Broken { violations, .. } = self { *violations } else { 0 }
+    }
+
+    /// Returns one sentence for each of the first violations.
+    pub fn examples(&self) -> &[String] {
+        if let Self::Broken { examples, .. } = self { examples } else { &[] }
+    }
+
+    fn add(&mut self, other: &Self) {
+        let (cases, violations) = (self.cases() + other.cases(), self.violations() + other.violations());
+        let examples = self.examples().iter().chain(other.examples());
+        if violations > 0 {
+            *self = Self::Broken {
+                cases,
+                violations,
+                examples: examples.take(Self::EXAMPLES_MAX).cloned().collect(),
+            };
+        } else if cases > 0 {
+            *self = Self::Held { cases };
+        } else if self != other {
+            *self = Self::NotChecked { why: "no run had a case".into() };
+        }
+    }
+}
+
+impl fmt::Display for Ruling {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Held { cases: 1 } => f.write_str("held (1 case)"),
+            Self::Held { cases } => write!(f, "held ({cases} cases)"),
+            Self::Broken { cases, violations, .. } => write!(f, "BROKEN ({violations} of {cases} cases)"),
+            Self::NotChecked { why } => write!(f, "not checked ({why})"),
+        }
+    }
+}
+
+/// Defines [`Exemption`], with the name and the limit of each variant.
+macro_rules! exemptions {
+    ($($variant:ident = $name:literal: $limit:literal,)*) => {
+        /// A limit of the product. A check uses it for a case that would otherwise be a violation.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[non_exhaustive]
+        pub enum Exemption {
+            $(#[doc = $limit] #[serde(rename = $name)] $variant,)*
+        }
+
+        impl Exemption {
+            /// The order is that of reports.
+            pub const ALL: &[Self] = &[$(Self::$variant),*];
+
+            /// Returns the name that reports use, such as `repeated_by_client`.
+            pub fn name(self) -> &'static str {
+                match self { $(Self::$variant => $name,)* }
+            }
+
+            /// Describes the limit in one sentence, without the full stop.
+            pub fn limit(self) -> &'static str {
+                match self { $(Self::$variant => $limit,)* }
+            }
+        }
+    };
+}
+
+exemptions! {
+    RepeatedByClient = "repeated_by_client": "A write that its client repeats may take effect twice",
+    OneValueBucket = "one_value_bucket": "A bucket that keeps one value drops concurrent writes",
+    PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
+    LastCopyDestroyed = "last_copy_destroyed": "A write is lost with its last readable copy",
+    RolledBack = "rolled_back": "A restore of the whole cluster undoes the writes since its copies",
+    CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off meanwhile",
+    DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
+    ShortTimeout = "short_timeout": "A write fails if its time does not suffice to try the unreachable nodes",
+    SizeLimit = "size_limit": "A write is refused if its key would become too large",
+    Overloaded = "overloaded": "A node refuses writes while its queues are full",
+    RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed apart",
+    HintRefused = "hint_refused": "Only anti-entropy repairs a home for which a hint was refused",
+    CopyLost = "copy_lost": "Only anti-entropy replaces a copy or a hint that a fault has destroyed",
+}
+
+/// The result of [`judge_guarantees`](crate::judge_guarantees), or the sum of several.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Judgement {
+    /// The judges rule on every guarantee.
+    pub guarantees: BTreeMap<Guarantee, Ruling>,
+    /// The number of uses of each exemption. Unused ones have no entry.
+    pub exemptions: BTreeMap<Exemption, u64>,
+}
+
+impl Judgement {
+    /// Returns the broken guarantees, in the order of the README.
+    pub fn broken(&self) -> impl Iterator<Item = (Guarantee, &Ruling)> {
+        let broken = self.guarantees.iter().filter(|(_, ruling)| ruling.violations() > 0);
+        broken.map(|(guarantee, ruling)| (*guarantee, ruling))
+    }
+
+    /// Returns whether no guarantee is broken. Some of them may not have been checked.
+    pub fn is_green(&self) -> bool {
+        self.broken().next().is_none()
+    }
+
+    /// Counts `uses` more uses of `exemption`.
+    pub fn exempt(&mut self, exemption: Exemption, uses: u64) {
+        if uses > 0 {
+            *self.exemptions.entry(exemption).or_default() += uses;
+        }
+    }
+
+    /// Adds the cases, violations and exemptions of another run.
+    pub fn add(&mut self, other: &Self) {
+        for (guarantee, ruling) in &other.guarantees {
+            self.guarantees
+                .entry(*guarantee)
+                .and_modify(|sum| sum.add(ruling))
+                .or_insert_with(|| ruling.clone());
+        }
+        other.exemptions.iter().for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
+    }
+}
+
+/// Writes a line for each guarantee, and for each exemption that was used. Each line ends with a line break.
+impl fmt::Display for Judgement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (guarantee, ruling) in &self.guarantees {
+            writeln!(f, "{:13} {}: {ruling}", guarantee.to_string(), guarantee.words())?;
+        }
+        for (exemption, uses) in &self.exemptions {
+            writeln!(f, "exemption     {uses} {}: {}", exemption.name(), exemption.limit())?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sum_is_broken_if_one_run_is_and_unchecked_only_if_all_are() {
+        let of = |ruling| Judgement {
+            guarantees: [(Guarantee::Kept, ruling)].into(),
+            exemptions: [(Exemption::SizeLimit, 2)].into(),
+        };
+        let mut sum = Judgement::default();
+        let mut add = |ruling| {
+            sum.add(&of(ruling));
+            (sum.guarantees[&Guarantee::Kept].to_string(), sum.exemptions[&Exemption::SizeLimit])
+        };
+        let unchecked = Ruling::NotChecked { why: "nobody wrote".into() };
+        assert_eq!(add(unchecked.clone()), ("not checked (nobody wrote)".into(), 2));
+        assert_eq!(add(Ruling::Held { cases: 3 }), ("held (3 cases)".into(), 4));
+        assert_eq!(add(unchecked).0, "held (3 cases)");
+        let broken = Ruling::Broken { cases: 2, violations: 1, examples: Vec::new() };
+        assert_eq!(add(broken).0, "BROKEN (1 of 5 cases)");
+    }
+}

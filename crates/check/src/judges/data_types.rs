@@ -1,0 +1,158 @@
+//! Judges counters and sets by their final reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Court, describe};
+use crate::history::Outcome;
+use crate::judgement::{Exemption, Guarantee};
+use crate::observations::{Change, KeyHistory, Reading, Write};
+
+/// With up to this many increments of unknown outcome, the judge tries all sums. With more, it checks the bounds.
+const UNKNOWN_MAX: usize = 12;
+
+/// A counter contains each acknowledged increment once, no refused one, and any other at most once. This also holds for
+/// increments that their clients have repeated.
+pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
+    let (mut acked, mut unknown, mut undone) = (Vec::new(), Vec::new(), Vec::new());
+    for write in &key.writes {
+        let Change::Increment(amount) = write.change else { continue };
+        match (write.outcome(), court.undoing(write)) {
+            (Outcome::Acked, None) => acked.push(i128::from(amount)),
+            (Outcome::Acked, Some(exemption)) => undone.push((i128::from(amount), exemption)),
+            (Outcome::Unknown, _) => unknown.push(i128::from(amount)),
+            (Outcome::Refused, _) => {}
+        }
+    }
+    let optional: Vec<i128> =
+        unknown.iter().copied().chain(undone.iter().map(|(amount, _)| *amount)).collect();
+    let (required, undone_sum) =
+        (acked.iter().sum::<i128>(), undone.iter().map(|(amount, _)| amount).sum::<i128>());
+    for read in &key.final_reads {
+        let Reading::Sum(sum) = read.value else { continue };
+        let is_concurrent = acked.len() > 1;
+        court.count(Guarantee::Kept, acked.len());
+        court.count(Guarantee::AllShown, if is_concurrent { acked.len() } else { 0 });
+        court.count(Guarantee::Once, key.writes.len());
+        let sentence = || {
+            let (node, name, others) = (read.node, &key.name, optional.len());
+            format!(
+                "at the end n{node} shows {sum} for {name}, which is not the acknowledged {required} plus some of the \
+                 {others} increments of unknown outcome"
+            )
+        };
+        if is_sum_of_some(sum - required, &optional) {
+            if let Some((_, exemption)) = undone.first()
+                && !is_sum_of_some(sum - required - undone_sum, &unknown)
+            {
+                court.exempt(*exemption);
+            }
+        } else if sum > required {
+            court.convict(Guarantee::Once, sentence);
+        } else {
+            court.convict(Guarantee::Kept, sentence);
+            if is_concurrent {
+                court.convict(Guarantee::AllShown, sentence);
+            }
+        }
+    }
+}
+
+fn is_sum_of_some(sum: i128, amounts: &[i128]) -> bool {
+    if amounts.len() > UNKNOWN_MAX {
+        let bound = |keeps: fn(&&i128) -> bool| amounts.iter().filter(keeps).sum::<i128>();
+        return (bound(|amount| **amount < 0)..=bound(|amount| **amount > 0)).contains(&sum);
+    }
+    let Some((first, rest)) = amounts.split_first() else { return sum == 0 };
+    is_sum_of_some(sum, rest) || is_sum_of_some(sum - first, rest)
+}
+
+/// The changes of one element that were not refused.
+#[derive(Default)]
+struct ElementHistory<'a> {
+    adds: Vec<&'a Write>,
+    removes: Vec<&'a Write>,
+    /// No remove can have seen an add that began after this time.
+    last_read_ns: Option<u64>,
+}
+
+/// A set contains an element if no remove can have seen an acknowledged add of it. It does not contain the element if
+/// an acknowledged remove has seen its only add. Of several adds, no client can tell which ones it has seen.
+pub(super) fn judge_set(court: &mut Court<'_>, key: &KeyHistory) {
+    let mut elements: BTreeMap<&str, ElementHistory<'_>> = BTreeMap::new();
+    for write in key.writes.iter().filter(|write| write.outcome() != Outcome::Refused) {
+        match &write.change {
+            Change::Add(element) => elements.entry(element).or_default().adds.push(write),
+            Change::Remove { elements: removed, read_ns } => {
+                for element in removed {
+                    let history = elements.entry(element).or_default();
+                    history.removes.push(write);
+                    history.last_read_ns = history.last_read_ns.max(Some(*read_ns));
+                }
+            }
+            _ => {}
+        }
+    }
+    for read in &key.final_reads {
+        let Reading::Elements(shown) = &read.value else { continue };
+        let is_added = |element: &str| elements.get(element).is_some_and(|history| !history.adds.is_empty());
+        let is_refused = |write: &&Write| write.outcome() == Outcome::Refused;
+        court.count(Guarantee::Once, key.writes.iter().filter(is_refused).count());
+        for element in shown.iter().filter(|element| !is_added(element)) {
+            let (node, name) = (read.node, &key.name);
+            let why = "but every add of it was refused, if there was any";
+            court.convict(Guarantee::Once, || format!("at the end n{node} shows {element} in {name}, {why}"));
+        }
+        for (element, history) in &elements {
+            judge_adds(court, key, history, shown.contains(*element));
+            judge_removes(court, key, history, shown, element);
+        }
+    }
+}
+
+fn judge_adds(court: &mut Court<'_>, key: &KeyHistory, history: &ElementHistory<'_>, is_shown: bool) {
+    let is_unseen =
+        |add: &&&Write| add.outcome() == Outcome::Acked && Some(add.began_ns()) > history.last_read_ns;
+    for add in history.adds.iter().filter(is_unseen) {
+        // The add is concurrent with every remove, because none of their clients had seen it.
+        let is_concurrent = !history.removes.is_empty();
+        court.count(Guarantee::Kept, 1);
+        court.count(Guarantee::AllShown, is_concurrent.into());
+        if is_shown {
+            continue;
+        }
+        if let Some(exemption) = court.undoing(add) {
+            court.exempt(exemption);
+            continue;
+        }
+        let sentence =
+            || format!("{} is gone at the end, although no remove had seen it", describe(key, add));
+        court.convict(Guarantee::Kept, sentence);
+        if is_concurrent {
+            court.convict(Guarantee::AllShown, sentence);
+        }
+    }
+}
+
+fn judge_removes(
+    court: &mut Court<'_>,
+    key: &KeyHistory,
+    history: &ElementHistory<'_>,
+    shown: &BTreeSet<String>,
+    element: &str,
+) {
+    let acked = history.removes.iter().filter(|remove| remove.outcome() == Outcome::Acked);
+    let ([add], Some(remove)) = (&history.adds[..], acked.min_by_key(|remove| court.undoing(remove))) else {
+        return;
+    };
+    court.count(Guarantee::StaysDeleted, 1);
+    court.count(Guarantee::Once, (!add.is_repeated()).into());
+    if !shown.contains(element) {
+        return;
+    }
+    match court.undoing(remove).or(add.is_repeated().then_some(Exemption::RepeatedByClient)) {
+        Some(exemption) => court.exempt(exemption),
+        None => court.convict(Guarantee::StaysDeleted, || {
+            format!("{element} is back at the end, although {} had seen its only add", describe(key, remove))
+        }),
+    }
+}

@@ -1,0 +1,111 @@
+//! Checks the end of a run, and finds the writes that faults have destroyed for good.
+
+use std::collections::BTreeSet;
+
+use cartwheel_check::{Copies, Explanations, History, Operation, Outcome, Verdict, WriteId, check_history};
+use cartwheel_core::Key;
+use cartwheel_core::ring::Ring;
+
+use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return, name};
+use crate::simulator::workload::{Clients, WriteSet};
+
+impl Oracle {
+    /// Notes the acknowledged writes of which the faults of this moment have left no readable copy.
+    pub(super) fn assess_losses(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        for (node, _) in (0..).zip(snapshot.processes).filter(|(_, it)| !it.exists && it.starts > 0) {
+            if self.known.losses.on_node_destroyed(snapshot.at_ns, name(node)) {
+                self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&name(node)));
+            }
+        }
+        let mut existing = (0..).zip(snapshot.processes).filter(|(_, process)| process.exists);
+        if existing.all(|(node, process)| process.node.is_none() && self.outdated_disks.contains(&name(node)))
+        {
+            self.known.reaped_tombstones.on_rollback();
+        }
+        let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();
+        let is_hit = |key: &Key| losses.contains(&None) || losses.contains(&Some(key.clone()));
+        self.data_types.on_copies_lost(snapshot, is_hit);
+        for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
+            let mut kept = WriteSet::default();
+            for held in snapshot.readable_copies(key) {
+                kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
+            }
+            let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
+            // The fault is not to blame for a write that a node had dropped before.
+            self.destroyed.extend(missing.filter(|write| self.version_drops.replacement(*write).is_none()));
+        }
+    }
+
+    pub fn destroyed_writes(&self, clients: &Clients) -> BTreeSet<WriteId> {
+        let changes = self.data_types.destroyed.iter().filter_map(|request| clients.log.change_of(*request));
+        self.destroyed.iter().copied().chain(changes).collect()
+    }
+
+    /// All nodes are up, no request is under way, and no hint is left.
+    pub fn on_drained(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring) {
+        self.hints_suffice.on_drained(snapshot, ring, &self.known, &mut self.findings);
+    }
+
+    /// The nodes should have found nothing to do for `rest_ns`.
+    pub fn on_rest_over(&mut self, at_ns: u64, rest_ns: u64) {
+        self.findings.count(Promise::AtRest, 1);
+        if at_ns < self.rest.last_work_ns + rest_ns {
+            self.rest.on_timeout(at_ns, &mut self.findings);
+        }
+    }
+
+    /// Returns `history` with the outcome `Refused` for each delete of unknown outcome that no node has executed. The
+    /// checker would otherwise assume that the delete was done, and that its tombstone was reaped. The writes that an
+    /// operator has `undone` get the outcome `Unknown`.
+    pub fn with_known_outcomes(&self, history: &History, undone: &BTreeSet<WriteId>) -> History {
+        let mut known = History::default();
+        for write in history.writes() {
+            let outcome = match write.outcome {
+                Outcome::Unknown if write.deletes && self.requests.get(&write.id).is_none() => {
+                    Outcome::Refused
+                }
+                Outcome::Acked if undone.contains(&write.id) => Outcome::Unknown,
+                outcome => outcome,
+            };
+            known.record(Operation { outcome, ..write.clone() });
+        }
+        known
+    }
+
+    /// Checks the history of the clients, with the explanations that the oracles have for its findings.
+    pub fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let destroyed =
+            |lost| self.destroyed.contains(&lost).then(|| "is gone: faults destroyed all its copies".into());
+        let cause = |lost| self.version_drops.explain(lost).or_else(|| destroyed(lost));
+        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+        check_history(history, copies, &Explanations { cause: &cause, may_return: &may_return })
+    }
+
+    /// Checks the final state of the run, and adds the violations in `verdict` to the findings.
+    pub fn finish(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        ring: &Ring,
+        history: &History,
+        verdict: &Verdict,
+    ) {
+        self.ring_converge.finish(snapshot, &mut self.findings);
+        PlacementOracle::finish(snapshot, ring, &mut self.findings);
+        self.findings.count(Promise::RingConverge, 1);
+        self.findings.count(Promise::Placement, 1);
+        self.data_types.finish(snapshot, ring, &mut self.findings);
+        for node in 0..snapshot.processes.len() as u32 {
+            self.check_trees(snapshot, node, "at the end");
+        }
+        let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
+        let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();
+        for (promise, cases, sentences) in [
+            (Promise::NoResurrect, replacing, &verdict.resurrected),
+            (Promise::SiblingBound, replacing, &verdict.false_siblings),
+            (Promise::RefusedNotDone, refused, &verdict.refused_but_done),
+        ] {
+            self.findings.count(promise, cases);
+            sentences.iter().for_each(|sentence| self.findings.add(promise, || sentence.clone()));
+        }
+    }
+}

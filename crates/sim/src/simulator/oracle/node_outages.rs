@@ -1,0 +1,92 @@
+//! Records when nodes were down, paused or starting, and when their disks failed or were slow.
+
+use cartwheel_check::{Outage, Part};
+use cartwheel_core::Input;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
+
+use super::ClusterSnapshot;
+
+/// A disk that needs longer than this to make an update durable has a fault, even if the scenario lists none.
+const SLOW_DISK_NS: u64 = 150_000_000;
+
+/// Nodes are counted from 0 here.
+#[derive(Debug, Default)]
+pub struct NodeOutages {
+    ended: Vec<Outage>,
+    nodes: Vec<NodeState>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct NodeState {
+    down_since_ns: Option<u64>,
+    /// The node runs, but does not serve yet.
+    starting_since_ns: Option<u64>,
+    /// One update at a time serves as a probe of the disk.
+    probe: Option<(Ticket, u64)>,
+}
+
+impl NodeOutages {
+    pub fn new(nodes: u32) -> Self {
+        let down = NodeState { down_since_ns: Some(0), ..NodeState::default() };
+        Self { ended: Vec::new(), nodes: vec![down; nodes as usize] }
+    }
+
+    fn add(&mut self, node: u32, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
+        self.ended.extend(from_ns.map(|ns| Outage {
+            part: Part::Node(node + 1),
+            period: ns..=until_ns,
+            is_total,
+        }));
+    }
+
+    /// Ends all outages of `node`, and gives it a new state.
+    fn replace(&mut self, at_ns: u64, node: u32, state: NodeState) {
+        let before = std::mem::replace(&mut self.nodes[node as usize], state);
+        self.add(node, before.down_since_ns, at_ns, true);
+        self.add(node, before.starting_since_ns, at_ns, false);
+        self.add(node, before.probe.map(|(_, ns)| ns).filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
+    }
+
+    pub fn on_stop(&mut self, at_ns: u64, node: u32) {
+        self.replace(at_ns, node, NodeState { down_since_ns: Some(at_ns), ..NodeState::default() });
+    }
+
+    pub fn on_pause(&mut self, at_ns: u64, node: u32, until_ns: u64) {
+        self.add(node, Some(at_ns), until_ns, true);
+    }
+
+    pub fn on_storage_request(&mut self, at_ns: u64, node: u32, request: &StorageRequest) {
+        if let StorageOp::Apply { .. } = request.op {
+            self.nodes[node as usize].probe.get_or_insert((request.ticket, at_ns));
+        }
+    }
+
+    /// A node gets its first input when it starts.
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
+        let (at_ns, state) = (snapshot.at_ns, &self.nodes[node as usize]);
+        let serves = || snapshot.processes[node as usize].status().is_some_and(|status| status.serves());
+        if state.down_since_ns.is_some() {
+            self.replace(at_ns, node, NodeState { starting_since_ns: Some(at_ns), ..NodeState::default() });
+        } else if state.starting_since_ns.is_some() && serves() {
+            self.replace(at_ns, node, NodeState::default());
+        }
+        let Input::Storage(completion) = input else { return };
+        if let StorageCompletion::Applied { result: Err(_), .. }
+        | StorageCompletion::Read { result: Err(_), .. } = completion
+        {
+            self.add(node, Some(at_ns), at_ns, false);
+        }
+        let is_over = |(probe, _): &mut (Ticket, u64)| match completion {
+            StorageCompletion::Synced { through } => through >= probe,
+            StorageCompletion::Applied { ticket, result } => ticket == probe && !matches!(result, Ok(Ok(_))),
+            _ => false,
+        };
+        let since_ns = self.nodes[node as usize].probe.take_if(is_over).map(|(_, ns)| ns);
+        self.add(node, since_ns.filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
+    }
+
+    pub fn finish(&mut self, at_ns: u64) -> Vec<Outage> {
+        (0..self.nodes.len() as u32).for_each(|node| self.replace(at_ns, node, NodeState::default()));
+        std::mem::take(&mut self.ended)
+    }
+}

@@ -1,0 +1,88 @@
+//! Gives the judges of the guarantees what they may see of a simulated run: the requests, the faults and the final reads.
+
+use cartwheel_check::{
+    Delays, Exemption, Failure, Judgement, KeyKind, Observations, Outage, Part, judge_guarantees,
+};
+use cartwheel_core::id::NodeId;
+use cartwheel_core::{ClientError, ClientOp, Needs};
+
+use crate::simulator::network::LinkFault;
+use crate::simulator::{Call, Simulator};
+
+/// A write without faults takes at most this long: a few messages and syncs, none of which is slow enough to be an outage.
+const WRITE_NS: u64 = 600_000_000;
+
+impl Simulator<'_> {
+    pub(super) fn judge_guarantees(&mut self) -> Judgement {
+        let mut observations = Observations::default();
+        observations.final_listings = self.final_listings();
+        observations.destroyed = self.oracle.destroyed_writes(&self.clients);
+        observations.forgotten = self.oracle.siblings.forgotten().clone();
+        observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
+        observations.rollbacks = self.undone_periods();
+        observations.delays = self.delays();
+        observations.outages = self.oracle.node_outages.finish(self.now);
+        observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
+            part: Part::Link(outage.link.0 + 1, outage.link.1 + 1),
+            period: outage.from_ns..=outage.until_ns,
+            is_total: outage.fault == Some(LinkFault::Cut),
+        }));
+        observations.keys = self.clients.take_key_histories();
+        for (history, key) in observations.keys.iter_mut().zip(self.clients.keys()) {
+            if let (KeyKind::Siblings, Some(period)) =
+                (&history.kind, self.oracle.findings.one_value.period(key))
+            {
+                history.kind = KeyKind::OneValue(period);
+            }
+        }
+        judge_guarantees(&observations)
+    }
+
+    fn delays(&self) -> Delays {
+        let cluster = &self.scenario.cluster;
+        Delays {
+            write_ns: WRITE_NS,
+            // A node may be tried as the coordinator, and then as a replica.
+            try_ns: 2 * cluster.replica_timeout.ns(),
+            // Each node probes one other in each period, and a suspicion takes several periods to become certain.
+            detection_ns: (self.processes.len() as u64 + 10) * cluster.swim_interval.ns(),
+            recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
+        }
+    }
+
+    /// Tells the client of a failed write what the write would have needed. Without `error`, the connection broke.
+    pub(in crate::simulator) fn explain_failure(&mut self, call: &Call, error: Option<&ClientError>) {
+        let request = self.clients.ask(call.client);
+        let (ClientOp::Put { options, .. } | ClientOp::Update { options, .. }) = &request.op else { return };
+        let statuses = || self.processes.iter().filter_map(|process| process.status());
+        let Some(status) = self.processes[call.node as usize].status().or_else(|| statuses().next()) else {
+            return;
+        };
+        let Ok(needs) = Needs::of_write(options, &status.effective_props_of_key(&request.key)) else {
+            return;
+        };
+        let cluster = status.cluster();
+        // A node that is down is a member with an outage. One that runs without serving has left, or is not ready.
+        let is_member = |node: &u32| {
+            let (process, id) = (&self.processes[*node as usize - 1], NodeId((*node).into()));
+            cluster.is_active(id) && process.status().is_none_or(|status| status.serves())
+        };
+        let homes = cluster.ring.write_home_sets(cluster.ring.partition(request.key.token()), needs.n);
+        let failure = Failure {
+            error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
+            limit: match error {
+                Some(ClientError::SiblingsTooLarge { .. } | ClientError::Refused(_)) => {
+                    Some(Exemption::SizeLimit)
+                }
+                Some(ClientError::Overloaded { .. }) => Some(Exemption::Overloaded),
+                _ => None,
+            },
+            timeout_ns: request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns(),
+            w: needs.total.into(),
+            pw: if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }.into(),
+            members: (1..=self.processes.len() as u32).filter(is_member).collect(),
+            homes: homes.map(|homes| homes.iter().map(|home| home.0 as u32).collect()).collect(),
+        };
+        self.clients.explain_failure(call.client, failure);
+    }
+}

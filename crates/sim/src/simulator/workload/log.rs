@@ -1,0 +1,206 @@
+//! Records what clients send and get, in the form that the judges of the guarantees read.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use cartwheel_check::{
+    Attempt, Change, Failure, KeyHistory, KeyKind, Outcome, Read, Reading, Write, WriteId,
+};
+use cartwheel_core::datatype::{DataType, MergedValue, Op};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Dot, Siblings};
+
+use super::Truth;
+use super::changes::{self, Effect, Path};
+use super::keyspace::Keyspace;
+use crate::scenario::KindSpec;
+
+#[derive(Debug)]
+pub(crate) struct RequestLog {
+    /// Each key has one history for each of `fields`, or a single one for plain values.
+    histories: Vec<KeyHistory>,
+    fields: Vec<(Path, KeyKind)>,
+    /// The history and the index of the write that each client waits for.
+    pending: BTreeMap<usize, (usize, usize)>,
+    /// The ground truth has no ids for the changes of data types.
+    changes: BTreeMap<RequestId, WriteId>,
+    assignments: BTreeMap<Bytes, WriteId>,
+}
+
+impl RequestLog {
+    pub fn new(kind: &KindSpec, keyspace: &Keyspace) -> Self {
+        let fields =
+            if let KindSpec::DataTypes { of, .. } = kind { changes::fields(*of) } else { Vec::new() };
+        let mut histories = Vec::new();
+        for name in (0..keyspace.keys().len()).map(|key| keyspace.name(key)) {
+            if fields.is_empty() {
+                histories.push(KeyHistory::new(name, KeyKind::Siblings));
+            }
+            for (path, kind) in &fields {
+                histories.push(KeyHistory::new([&[name], &path[..]].concat().join("."), kind.clone()));
+            }
+        }
+        Self {
+            histories,
+            fields,
+            pending: BTreeMap::new(),
+            changes: BTreeMap::new(),
+            assignments: BTreeMap::new(),
+        }
+    }
+
+    pub fn take_histories(&mut self) -> Vec<KeyHistory> {
+        std::mem::take(&mut self.histories)
+    }
+
+    pub fn is_written(&self, key: usize) -> bool {
+        let width = self.fields.len().max(1);
+        self.histories[key * width..][..width].iter().any(|history| !history.writes.is_empty())
+    }
+
+    pub fn writes_during(&self, period: &RangeInclusive<u64>) -> impl Iterator<Item = WriteId> {
+        let writes = self.histories.iter().flat_map(|history| &history.writes);
+        writes.filter(|write| write.overlaps(period)).map(|write| write.id)
+    }
+
+    pub fn change_of(&self, request: RequestId) -> Option<WriteId> {
+        self.changes.get(&request).copied()
+    }
+
+    pub fn begin_write(
+        &mut self,
+        client: usize,
+        history: usize,
+        id: WriteId,
+        change: Change,
+        seen: Vec<WriteId>,
+    ) {
+        let writes = &mut self.histories[history].writes;
+        self.pending.insert(client, (history, writes.len()));
+        writes.push(Write { id, client: client as u32 + 1, change, seen, attempts: Vec::with_capacity(1) });
+    }
+
+    /// `read` is the value whose context the change carries, and the time at which the client got it.
+    pub fn begin_change(
+        &mut self,
+        client: usize,
+        key: usize,
+        request: RequestId,
+        op: &Op,
+        read: Option<(&Siblings, u64)>,
+    ) {
+        let Some(effect) = changes::effect(op) else { return };
+        let id = WriteId(self.changes.len() as u64 + 1);
+        self.changes.insert(request, id);
+        let value = read.and_then(|(state, _)| MergedValue::of_any(state));
+        let mut seen = Vec::new();
+        let (path, change) = match effect {
+            Effect::Count(path, amount) => (path, Change::Increment(amount)),
+            Effect::Add(path, element) => (path, Change::Add(text(&element))),
+            Effect::Remove(path, element) => {
+                let shown = value.iter().flat_map(|value| changes::elements(value, &path));
+                let elements = shown.filter(|it| element.as_ref().is_none_or(|element| element == *it));
+                let (elements, read_ns) = (elements.map(text).collect(), read.map_or(0, |(_, at_ns)| at_ns));
+                (path, Change::Remove { elements, read_ns })
+            }
+            Effect::Assign(path, assigned) => {
+                seen.extend(value.and_then(|value| self.assignment(&value, &path)));
+                self.assignments.insert(assigned, id);
+                (path, Change::Put)
+            }
+        };
+        let field =
+            self.fields.iter().position(|(of, _)| *of == path).expect("the workload knows its fields");
+        self.begin_write(client, key * self.fields.len() + field, id, change, seen);
+    }
+
+    /// No write has the id 0, which stands for a value that nobody has assigned.
+    fn assignment(&self, value: &DataType, path: &Path) -> Option<WriteId> {
+        Some(self.assignments.get(&changes::register_value(value, path)?).copied().unwrap_or(WriteId(0)))
+    }
+
+    fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
+        let (history, write) = *self.pending.get(&client)?;
+        Some(&mut self.histories[history].writes[write].attempts)
+    }
+
+    /// This function and the next three do nothing while `client` reads. `node` is counted from 0.
+    pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
+        let (node, outcome) = (node as u32 + 1, Outcome::Unknown);
+        if let Some(attempts) = self.attempts(client) {
+            attempts.push(Attempt { node, began_ns, ended_ns: u64::MAX, outcome, failure: None });
+        }
+    }
+
+    pub fn explain_attempt(&mut self, client: usize, failure: Failure) {
+        if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
+            attempt.failure = Some(Box::new(failure));
+        }
+    }
+
+    pub fn end_attempt(&mut self, client: usize, ended_ns: u64, outcome: Outcome) {
+        if let Some(attempt) = self.attempts(client).and_then(|attempts| attempts.last_mut()) {
+            (attempt.ended_ns, attempt.outcome) = (ended_ns, outcome);
+        }
+    }
+
+    pub fn end_write(&mut self, client: usize) {
+        self.pending.remove(&client);
+    }
+
+    /// Only plain values are recorded, because a stale value of a data type proves nothing.
+    pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
+        if self.fields.is_empty() && !state.is_empty() {
+            let (reads, value) = (&mut self.histories[key].reads, versions(truth, state));
+            if reads.last().is_none_or(|last| last.value != value) {
+                reads.push(Read { node: node as u32 + 1, ended_ns, value });
+            }
+        }
+    }
+
+    pub fn add_final_read(
+        &mut self,
+        truth: &Truth,
+        key: usize,
+        node: usize,
+        ended_ns: u64,
+        state: &Siblings,
+    ) {
+        let read = |value| Read { node: node as u32 + 1, ended_ns, value };
+        if self.fields.is_empty() {
+            return self.histories[key].final_reads.push(read(versions(truth, state)));
+        }
+        let value = MergedValue::of_any(state);
+        for (field, (path, kind)) in self.fields.iter().enumerate() {
+            let value = value.iter();
+            let reading = match kind {
+                KeyKind::Counter => {
+                    Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
+                }
+                KeyKind::Set => {
+                    Reading::Elements(value.flat_map(|it| changes::elements(it, path)).map(text).collect())
+                }
+                _ => {
+                    Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
+                }
+            };
+            self.histories[key * self.fields.len() + field].final_reads.push(read(reading));
+        }
+    }
+}
+
+fn versions(truth: &Truth, state: &Siblings) -> Reading {
+    let tagged = state.versions().iter().filter_map(|it| Some((truth.of_version(it)?, tag(it.dot))));
+    Reading::Versions(tagged.collect())
+}
+
+/// Like the `ETag` of a real node, the tag tells versions apart, and reveals nothing else.
+fn tag(dot: Dot) -> u64 {
+    let words = [dot.actor.node.0, dot.actor.store.0, dot.actor.boot, dot.actor.sequence, dot.counter];
+    xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
+}
+
+fn text(element: &Bytes) -> String {
+    String::from_utf8_lossy(element).into_owned()
+}
