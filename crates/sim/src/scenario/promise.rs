@@ -34,11 +34,12 @@ pub enum Promise {
     ContextTruth,
     HintsSuffice,
     AtRest,
+    NewHomesWhole,
 }
 
 impl Promise {
     /// The promises of every run. `Merged` is only for data types, and `NoUndo` only for buckets with a single value.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::DotUnique,
         Self::ClockMonotone,
         Self::OncePerRequest,
@@ -58,6 +59,7 @@ impl Promise {
         Self::ContextTruth,
         Self::HintsSuffice,
         Self::AtRest,
+        Self::NewHomesWhole,
     ];
 
     /// Returns whether the promise applies to all keys of a bucket with `policy`. Otherwise, it has an exemption for the
@@ -75,6 +77,7 @@ impl Promise {
                 | Self::NoResurrect
                 | Self::ContextTruth
                 | Self::HintsSuffice
+                | Self::NewHomesWhole
         );
         policy == Policy::KeepSiblings || !needs_memory
     }
@@ -96,6 +99,7 @@ impl Promise {
             Self::ListingTruth => "no listing succeeded",
             Self::ContextTruth => "no response had plain values of a bucket with siblings",
             Self::HintsSuffice => "needs plain writes, hints and `anti_entropy = false`",
+            Self::NewHomesWhole => "no ring change moved a record",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -139,6 +143,7 @@ impl Promise {
             Self::HintsSuffice => {
                 "Without the periodic comparison of copies, a write did not reach all of its nodes"
             }
+            Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }
     }

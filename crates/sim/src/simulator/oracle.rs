@@ -28,6 +28,7 @@ mod recovery;
 mod regular_reads;
 mod replica_requests;
 mod ring_converge;
+mod ring_steps;
 mod siblings;
 mod stale_reads;
 #[cfg(test)]
@@ -70,6 +71,7 @@ use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
 use self::recovery::RecoveryOracle;
 use self::regular_reads::RegularOracle;
 use self::ring_converge::RingConvergeOracle;
+use self::ring_steps::RingStepOracle;
 use self::siblings::SiblingOracle;
 use self::stale_reads::StaleReads;
 use self::version_drops::VersionDrops;
@@ -96,6 +98,7 @@ pub(crate) struct Oracle {
     overlap: OverlapOracle,
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
+    ring_steps: RingStepOracle,
     handoff: HandoffOracle,
     hints: HintOracle,
     data_types: DataTypeOracle,
@@ -218,6 +221,7 @@ impl Oracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         self.overlap.on_ring_changed(snapshot, name(node), &mut self.findings);
         self.placement.on_ring_changed(snapshot, name(node), &mut self.findings);
+        self.ring_steps.on_ring_changed(snapshot, &self.known.losses, name(node), &mut self.findings);
         self.recovery.on_ring_changed(snapshot, name(node));
         self.listing.on_refusal(name(node));
         self.ring_converge.check_node(snapshot, name(node), &mut self.findings);

@@ -1,0 +1,113 @@
+//! Checks the promise `NewHomesWhole`: gets switch to the new homes of a partition only when these durably hold what the
+//! old homes had.
+//!
+//! New homes fetch a partition after every member has learned of the change. So the oracle notes the records of the old
+//! homes whenever a member learns of it, and looks at the disks of the new homes as soon as any node takes the next step.
+//! It needs no get of a client, and anti-entropy has no time to hide a gap.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::{Phase, Ring, RingVersion};
+use cartwheel_core::version::Siblings;
+
+use super::durable::{Claim, covers};
+use super::losses::Losses;
+use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+
+#[derive(Debug, Default)]
+pub struct RingStepOracle {
+    /// Each change under the version of its next step. The entry remains empty after the check.
+    changes: BTreeMap<RingVersion, Option<RingChange>>,
+}
+
+#[derive(Debug)]
+struct RingChange {
+    ring: Ring,
+    began_ns: u64,
+    informed_members: BTreeSet<NodeId>,
+    /// The durable records of the old homes, when the last of these members learned of the change.
+    records: Vec<(NodeId, Key, Siblings)>,
+}
+
+impl RingStepOracle {
+    pub fn on_ring_changed(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        node: NodeId,
+        findings: &mut Findings,
+    ) {
+        let Some(ring) = snapshot.ring(node) else { return };
+        if ring.phase() == Some(Phase::Copying) {
+            let (informed_members, records) = Default::default();
+            let new = || {
+                Some(RingChange { ring: ring.clone(), began_ns: snapshot.at_ns, informed_members, records })
+            };
+            // Nobody waits for a node that is no member, so it may learn of the change after the fetching has begun.
+            let is_awaited = snapshot.status(node).is_some_and(|status| status.cluster().is_active(node))
+                && !is_gone(snapshot, node);
+            if let Some(change) = self.changes.entry(ring.advanced().version()).or_insert_with(new)
+                && is_awaited
+                && change.informed_members.insert(node)
+            {
+                change.note_records(snapshot);
+            }
+            return;
+        }
+        // One merge of two states can take both remaining steps.
+        let is_due = |version: RingVersion, change: &RingChange| {
+            version == ring.version() || change.ring.advanced().advanced().version() == ring.version()
+        };
+        for (version, entry) in &mut self.changes {
+            if let Some(change) = entry.take_if(|change| is_due(*version, change)) {
+                change.check(snapshot, losses, node, findings);
+            }
+        }
+    }
+}
+
+impl RingChange {
+    fn note_records(&mut self, snapshot: &ClusterSnapshot<'_>) {
+        self.records.clear();
+        for old in self.ring.members() {
+            let disk = snapshot.disk(*old);
+            let moves = |key: &&Key| {
+                let (new_homes, old_homes) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
+                !new_homes.is_empty() && old_homes.contains(old)
+            };
+            self.records
+                .extend(disk.keys().filter(moves).map(|key| (*old, key.clone(), disk.durable(key).clone())));
+        }
+    }
+
+    fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
+        let since_ns = self.began_ns;
+        for (old, key, state) in &self.records {
+            let is_still_there = !losses.is_lost_since(since_ns, *old, key)
+                && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
+            if !is_still_there || is_gone(snapshot, *old) {
+                continue;
+            }
+            findings.count(Promise::NewHomesWhole, 1);
+            let lacks = |new: &NodeId| {
+                !Claim { node: *new, key, state, since_ns }.holds(snapshot, losses)
+                    && !is_gone(snapshot, *new)
+            };
+            let (new_homes, _) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
+            if let Some(new) = new_homes.into_iter().find(lacks) {
+                findings.add_missing(Promise::NewHomesWhole, key, || {
+                    let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
+                    format!("{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, which the old home {old} had")
+                });
+            }
+        }
+    }
+}
+
+/// Checks whether `node` was destroyed, or any node takes it for gone.
+fn is_gone(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
+    !snapshot.processes[node.0 as usize - 1].exists
+        || snapshot.statuses().any(|status| status.cluster().is_gone(node))
+}
