@@ -451,4 +451,7 @@ pub enum Event {
     /// should cancel it, and complete it at once with [`StorageError::Failed`](crate::storage::StorageError). Only then can
     /// another node coordinate the put.
     StoreStalled { ticket: Ticket },
+    /// This node keeps the data of an old copy or a damaged store, because other members lack data too. It fetches the
+    /// rest. Keys that were deleted and reaped since may return.
+    OldDataKept,
 }

@@ -12,10 +12,12 @@
 //! - A key that all its homes store, and that no client writes or deletes during the listing, is listed exactly once.
 //! - After a bucket got more homes, its old keys may exist only on their first homes for a while. They are listed unless
 //!   such a home is not available.
+//! - Only versions that a get would return count.
 //! - A home that lost its disk is not asked about a partition that it has not recovered.
 //!
 //! Terms and keys are bytes, and are sorted as bytes. Only the client API knows what a term means.
 
+mod one_value;
 mod reference;
 
 use alloc::boxed::Box;
@@ -33,6 +35,7 @@ use crate::membership::Bucket;
 use crate::order::compare_bytes;
 use crate::ring::Partition;
 
+pub use one_value::OneValueBuckets;
 pub use reference::{Indexer, index_entries};
 
 /// The maximum number of entries in one page, and in one part of a listing.
@@ -118,9 +121,16 @@ pub struct Scan {
     pub after: Option<Entry>,
     /// The maximum number of entries. A page never has more than [`ENTRIES_PER_PAGE_MAX`].
     pub limit: u32,
+    /// The node that asks its store sets this from the properties that it knows. It is not sent to other nodes.
+    pub one_value: OneValueBuckets,
 }
 
 impl Scan {
+    /// Returns a scan for which all versions of a key count.
+    pub fn new(query: Query, partitions: Arc<[Partition]>, after: Option<Entry>, limit: u32) -> Self {
+        Self { query, partitions, after, limit, one_value: OneValueBuckets::NONE }
+    }
+
     pub fn covers(&self, partition: Partition) -> bool {
         self.partitions.binary_search(&partition).is_ok()
     }

@@ -157,12 +157,12 @@ impl Env {
         self.mark_at_start = self.mark_at_start.or(self.own_mark);
     }
 
-    /// Returns the oldest boot whose actors may continue to count. Until a majority of the members knows of this boot,
-    /// that is this boot itself. Actors of earlier boots may continue only afterwards, because then no other copy of
-    /// this store can be taken for the latest one and continue with the same actors.
+    /// Returns the oldest boot whose actors may continue to count. That is this boot itself, even after a clean stop: the
+    /// disk may be a copy whose original has continued them, and after a rollback of all nodes nobody can tell.
     pub fn continuous_since(&self) -> u64 {
         let Boot { number, continuous_since, .. } = self.boot;
-        if self.is_confirmed() { continuous_since } else { number }
+        let outlives = self.config.flaw == Some(Flaw::ActorsOutliveStop) && self.is_confirmed();
+        if outlives { continuous_since } else { number }
     }
 
     /// Returns whether a majority of the members knows of this boot.

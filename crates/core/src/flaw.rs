@@ -122,6 +122,16 @@ flaws! {
         CopyTakenForLatest = "copy-taken-for-latest",
         /// The rest of a damaged store passes as the latest state, and brings back deleted data.
         RemainsTakenForLatest = "remains-taken-for-latest",
+        /// Only peers that have kept running can tell that a disk is an old copy.
+        ReapingForgottenByRestart = "reaping-forgotten-by-restart",
+        /// After a restore from backups, a member with an empty disk takes its start for the first one.
+        EmptyStoreTakenForFirst = "empty-store-taken-for-first",
+        /// Each of several old copies waits until the others have all their data.
+        OldCopiesWaitForEachOther = "old-copies-wait-for-each-other",
+        /// A store continues its actors after a clean stop, although a copy of it may have continued them before.
+        ActorsOutliveStop = "actors-outlive-stop",
+        /// Gets take the first `n_val` of a bucket for the only one that its keys ever had.
+        FirstHomesTakenForOnly = "first-homes-taken-for-only",
     }
 }
 

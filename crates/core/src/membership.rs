@@ -5,6 +5,7 @@ mod backup_restore;
 mod cluster;
 mod failure_detector;
 mod gossip;
+mod history;
 mod identity;
 #[cfg(test)]
 mod laws;
@@ -26,7 +27,7 @@ pub use crate::former_names::{Opaque, Others, Rules, SwimIgnored};
 pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
-pub(crate) use identity::are_equal_but_for_id;
+pub(crate) use identity::are_equal_for_drivers;
 pub(crate) use liveness::{Liveness, on_probe_timer};
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;

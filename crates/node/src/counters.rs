@@ -102,6 +102,7 @@ impl Counters {
             Event::MetadataChanged
             | Event::StoreStalled { .. }
             | Event::OldCopy { .. }
+            | Event::OldDataKept
             | Event::SiblingsLarge { .. } => return,
         };
         *counter += 1;

@@ -113,6 +113,10 @@ impl EventLog {
             Event::RecordMended { key } => {
                 tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
             }
+            Event::OldDataKept => tracing::warn!(
+                "other members lack data too, so this node keeps its old or damaged data, and fetches the rest. Keys that were \
+                 deleted since may return"
+            ),
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
             Event::LastWriteWins { bucket } => {
                 tracing::warn!(%bucket, "last_write_wins: concurrent writes are decided by clocks, acknowledged ones are lost");

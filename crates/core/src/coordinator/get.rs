@@ -14,8 +14,8 @@
 //!
 //! - If a key has fewer than N homes, the coordinator reads from the other homes of its partition before it responds
 //!   "not found". One of them may have been a fallback for a home that was down, or a home when the key was written.
-//! - If the number of homes may have increased, old copies may exist only on the first homes, and a majority of the
-//!   present homes may miss them. Therefore, for every smaller number of homes, enough of those homes must have
+//! - If the number of homes may have changed, a majority of the present homes may miss what a majority of the earlier
+//!   ones has acknowledged. Therefore, for every number that the key may have had, enough of those homes must have
 //!   replied, too.
 //!
 //! In both cases, the coordinator does not wait for a node that is suspected, or that has not replied within
@@ -27,6 +27,7 @@
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 use core::time::Duration;
 
 use super::conditional::ConditionalPut;
@@ -75,10 +76,10 @@ struct Get {
     state_due_at: Option<Instant>,
     /// The fallbacks that were not asked yet, in the order of the preference list.
     fallbacks: Vec<NodeId>,
-    /// The homes of the partition that are not homes of this key, and were not asked yet.
-    other_homes: Vec<NodeId>,
-    /// This is true if keys of this bucket may have been written when they had fewer homes than now.
-    may_have_had_fewer_homes: bool,
+    /// All N homes of the partition, if the key may have or have had fewer. The first ones are those of the key.
+    partition_homes: Vec<NodeId>,
+    /// The numbers of homes with which the key may have been written. `None`: it has always had the present one.
+    home_counts: Option<RangeInclusive<u8>>,
     merged: Siblings,
     started_at: Instant,
     /// The time at which overdue reads were last sent.
@@ -183,6 +184,8 @@ impl Gets {
         let list = cx.preference_list(&key, needs.n);
         let is_home = list.homes().contains(&cx.me());
         let available_home = list.homes().iter().copied().find(|home| !cx.env.is_unavailable(*home));
+        let home_counts = home_counts(cx, &key, needs.n);
+        let has_other_homes = needs.n < cx.env.config.n || home_counts.is_some();
         let mut get = Get {
             ring: cx.env.cluster.ring.version(),
             caller: Some(caller),
@@ -194,8 +197,12 @@ impl Gets {
             state_wait: STATE_WAIT_MIN,
             state_due_at: None,
             fallbacks: if needs.sloppy { list.fallbacks().to_vec() } else { Vec::new() },
-            other_homes: cx.read_homes(&key, cx.env.config.n)[list.homes().len()..].to_vec(),
-            may_have_had_fewer_homes: cx.env.cluster.may_have_had_fewer_homes(&key),
+            partition_homes: if has_other_homes {
+                cx.read_homes(&key, cx.env.config.n).to_vec()
+            } else {
+                Vec::new()
+            },
+            home_counts,
             merged: Siblings::default(),
             key,
             started_at: cx.time(),
@@ -208,6 +215,9 @@ impl Gets {
             if home != cx.me() && cx.env.is_unavailable(home) {
                 get.read_from_fallback(cx, op);
             }
+        }
+        if let Some(counts) = &get.home_counts {
+            get.read_from_first_homes(cx, op, *counts.end());
         }
         cx.arm(get.timer_at, Timer::Get(op));
         self.running.insert(op, get);
@@ -335,7 +345,8 @@ impl Gets {
 
     /// Ends a get that needs no more replies, and repairs the homes that are outdated.
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
-        let Some(get) = self.running.remove(&op) else { return };
+        let Some(mut get) = self.running.remove(&op) else { return };
+        get.merged = get.merged.without_values_behind_tombstone(get.policy);
         cx.env.peer_requests.end(op);
         cx.disarm(get.timer_at, Timer::Get(op));
         if let Some(due_at) = get.state_due_at {
@@ -352,6 +363,20 @@ impl Gets {
             }
         }
     }
+}
+
+/// Returns the numbers of homes with which `key` may have been written, unless that is only the present one. A request
+/// that asks for `n` homes, fewer than its bucket has, reads no more than these.
+fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
+    let cluster = &cx.env.cluster;
+    if cluster.props.is_empty() && cluster.types.is_empty() {
+        return None;
+    }
+    let of_bucket = cx.effective_props(key).n;
+    let (least, most) = cluster.home_counts_of_key(key, of_bucket).into_inner();
+    let counts = least..=if n < of_bucket { n } else { most };
+    let is_ignored = cx.has(Flaw::FirstHomesTakenForOnly);
+    (least < most && !is_ignored).then_some(counts)
 }
 
 impl Get {
@@ -447,12 +472,7 @@ impl Get {
         let homes = usize::from(self.tally.needs().n);
         let reads_all_homes = self.merged.is_empty() && homes < usize::from(cx.env.config.n);
         if reads_all_homes {
-            for node in core::mem::take(&mut self.other_homes) {
-                if !cx.env.is_unavailable(node) && self.reads.iter().all(|read| read.node != node) {
-                    self.fallbacks.retain(|fallback| *fallback != node);
-                    self.send_read(cx, op, node, Role::Fallback);
-                }
-            }
+            self.read_from_first_homes(cx, op, cx.env.config.n);
         }
         let may_reply = |read: &ReplicaRead| read.may_reply(cx);
         // A digest proves that the key exists, so "not found" would be wrong.
@@ -462,19 +482,28 @@ impl Get {
         if reads_all_homes && self.reads.iter().any(may_reply) {
             return true;
         }
-        if !self.may_have_had_fewer_homes {
-            return false;
-        }
-        let home_reads: Vec<&ReplicaRead> =
-            self.reads.iter().filter(|read| read.role == Role::Home).collect();
-        let misses = |fewer: usize| {
-            let first = &home_reads[..fewer.min(home_reads.len())];
-            let answered = first.iter().filter(|read| matches!(read.reply, Some(Ok(_)))).count();
-            // If a majority of these homes has acknowledged a write, any `fewer.div_ceil(2)` of them include one that
+        let misses = |count: u8| {
+            let first = &self.partition_homes[..self.partition_homes.len().min(count.into())];
+            let reads = || self.reads.iter().filter(|read| first.contains(&read.node));
+            let answered = reads().filter(|read| matches!(read.reply, Some(Ok(_)))).count();
+            // If a majority of these homes has acknowledged a write, any `count.div_ceil(2)` of them include one that
             // holds it.
-            answered < fewer.div_ceil(2) && first.iter().any(|read| may_reply(read))
+            answered < usize::from(count.div_ceil(2)) && reads().any(may_reply)
         };
-        (1..homes).any(misses)
+        // The quorum stands for the present number of homes, unless the votes of other homes may have met it.
+        let is_open = |count: &u8| usize::from(*count) != homes || homes < self.partition_homes.len();
+        self.home_counts.clone().is_some_and(|counts| counts.filter(is_open).any(misses))
+    }
+
+    /// Reads from those of the first `count` homes of the partition that are available, and were not asked yet.
+    fn read_from_first_homes(&mut self, cx: &mut Cx, op: OpId, count: u8) {
+        for at in 0..self.partition_homes.len().min(count.into()) {
+            let node = self.partition_homes[at];
+            if !cx.env.is_unavailable(node) && self.reads.iter().all(|read| read.node != node) {
+                self.fallbacks.retain(|fallback| *fallback != node);
+                self.send_read(cx, op, node, Role::Fallback);
+            }
+        }
     }
 
     /// Returns when the read was sent to `node`, if `node` has neither replied nor exceeded the timeout.

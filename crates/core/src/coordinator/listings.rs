@@ -32,7 +32,7 @@ use self::plan::{UncoveredPartition, plan};
 use crate::boundary::Output;
 use crate::coverage::{
     CoverageError, CoverageMessage, CoverageReply, ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX,
-    Listing, Part, Query, Refusal, Scan, TIMEOUT,
+    Listing, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
 };
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -332,7 +332,7 @@ impl HomeCounts {
         let (cluster, defaults) = (&cx.env.cluster, cx.env.config.effective_props());
         let of_bucket = |bucket: &Bucket| {
             let now = cluster.effective_props_of(bucket, &defaults).n;
-            Self { least: if cluster.bucket_may_have_had_fewer_homes(bucket) { 1 } else { now }, now }
+            Self { least: *cluster.home_counts_of_bucket(bucket, now).start(), now }
         };
         match query {
             Query::Keys { bucket, .. } | Query::Index { bucket, .. } => of_bucket(bucket),
@@ -364,7 +364,7 @@ impl Stream {
             return;
         }
         let (query, partitions, n) = (query.clone(), Arc::clone(&self.partitions), self.n);
-        let scan = Box::new(Scan { query, partitions, after: self.after.clone(), limit });
+        let scan = Box::new(Scan::new(query, partitions, self.after.clone(), limit));
         let (op, sent_at) = (cx.next_op(), cx.time());
         let timer_at = sent_at + cx.env.config.replica_timeout;
         self.pending =
@@ -373,7 +373,7 @@ impl Stream {
             // This request has no timeout of its own. If the store does not reply, the time limit of the listing
             // applies.
             let local = LocalScan { from: self.node, op, n, partitions: scan.partitions.clone() };
-            cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(local));
+            local.start(cx, scan);
         } else {
             cx.arm(timer_at, Timer::CoveragePage(op));
             cx.send(self.node, Message::Coverage(CoverageMessage::Ask { op, n, scan }));
@@ -398,9 +398,14 @@ impl LocalScan {
             return local.reply(cx, Err(Refusal::Overloaded));
         }
         match local.check_partitions(cx) {
-            Ok(()) => cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(local)),
+            Ok(()) => local.start(cx, scan),
             Err(refusal) => local.reply(cx, Err(refusal)),
         }
+    }
+
+    fn start(self, cx: &mut Cx, mut scan: Box<Scan>) {
+        scan.one_value = OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
+        cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(self));
     }
 
     fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {

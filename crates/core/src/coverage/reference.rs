@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, PAGE_BYTES_MAX, Query, Scan};
 use crate::key::Key;
-use crate::version::{Siblings, Value};
+use crate::version::{Policy, Siblings, Value};
 
 /// Returns the index entries of a value as pairs of field and term. For a value that it cannot read, it returns none.
 /// The function must be pure, and its result for a value must never change. Otherwise existing indexes become wrong.
@@ -23,10 +23,15 @@ impl Scan {
         partitions: u32,
         indexer: Indexer,
     ) -> EntryPage {
-        let included = records
-            .filter(|(key, siblings)| siblings.is_found() && self.covers(key.token().partition(partitions)));
+        let shown = |(key, siblings): (&'a Key, &Siblings)| {
+            let is_one_value = self.one_value.contains(key.bucket());
+            let shown = siblings.visible(if is_one_value { Policy::OneValue } else { Policy::KeepSiblings });
+            shown.is_found().then_some((key, shown))
+        };
+        let included =
+            records.filter(|(key, _)| self.covers(key.token().partition(partitions))).filter_map(shown);
         let after = |entry: &Entry| self.after.as_ref().is_none_or(|after| after < entry);
-        let all = included.flat_map(|(key, siblings)| self.entries(key, siblings, indexer));
+        let all = included.flat_map(|(key, siblings)| self.entries(key, &siblings, indexer));
         let mut rest = all.filter(after).collect::<BTreeSet<Entry>>().into_iter();
         let (mut entries, mut bytes): (Vec<Entry>, usize) = (Vec::new(), 0);
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {

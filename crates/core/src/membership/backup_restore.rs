@@ -4,7 +4,8 @@
 //! of another member than that member's own backup. Such reports would be harmful. A member that does not know one of
 //! its own boots would be taken for an old copy. If a member is recorded with a ring that it has not saved, ownership
 //! changes would continue without waiting for it. A restored node therefore forgets the reports of the other members,
-//! and they report again.
+//! and they report again. It remembers only which stores they had, so that a member that starts on an empty disk learns
+//! that it has lost one. It also forgets that tombstones were reaped: otherwise all earlier backups would be old copies.
 //!
 //! The decisions of operators are kept. All nodes adopt the latest decisions, whichever backup contains them.
 
@@ -12,7 +13,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
-use super::member::{Contact, Member};
+use super::member::{Contact, LastBoot, Member};
 use super::register::Register;
 use crate::id::NodeId;
 
@@ -26,7 +27,9 @@ impl Cluster {
             let member = if *of == node { member.clone() } else { member.without_own_reports() };
             (*of, member)
         };
-        Self { members: self.members.iter().map(forget).collect(), ..self.clone() }
+        let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
+        restored.forget_reapings();
+        restored
     }
 
     /// Forgets the address of `node`. Until the node publishes a new one, the driver uses the address in its
@@ -51,13 +54,14 @@ impl Cluster {
 }
 
 impl Member {
-    /// Returns what was decided about the member, and its last known address, but none of the member's own reports.
+    /// Returns what was decided about the member, its last known address and its stores, but none of its other reports.
     fn without_own_reports(&self) -> Self {
         Self {
             status: self.status,
             // Reset the count, so that a new report of the member always replaces this one.
             contact: Register { value: self.contact.value.clone(), ..Register::default() },
             share: self.share.clone(),
+            boots: self.boots.keys().map(|store| (*store, LastBoot::default())).collect(),
             ..Self::default()
         }
     }
@@ -69,7 +73,7 @@ mod tests {
 
     use super::*;
     use crate::id::StoreId;
-    use crate::membership::{LastBoot, MemberStatus, Progress, Share};
+    use crate::membership::{MemberStatus, Progress, Share};
     use crate::ring::Ring;
 
     const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -104,7 +108,8 @@ mod tests {
         let after = before.restored(NodeId(1));
         assert_eq!(after.members[&NodeId(1)], before.members[&NodeId(1)]);
         let other = &after.members[&NodeId(2)];
-        assert!(other.boots.is_empty() && !other.lost.value && other.progress == Progress::default());
+        assert_eq!(other.boots, [(StoreId(2), LastBoot::default())].into());
+        assert!(!other.lost.value && other.progress == Progress::default());
         assert_eq!((other.status, &other.share.value), (MemberStatus::Leaving, &share));
         assert_eq!(other.contact.value.address, "old");
         assert_eq!(after.id(), before.id());

@@ -112,6 +112,7 @@ impl Cluster {
 
     /// Merges the state of another node, and takes the steps of an ownership change that this allows.
     pub fn merge(&mut self, other: &Self) {
+        self.record_competing_homes(other);
         self.members.merge(&other.members);
         self.staged.merge(&other.staged);
         merge_entries(&mut self.props, &other.props, Register::merge);

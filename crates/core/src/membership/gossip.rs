@@ -12,24 +12,25 @@
 //!   founders. The ring may have changed since the cluster was founded.
 //! - *A new node* takes part once an operator has let it join, and gossip has told it so.
 
+mod own_store;
+
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::cluster::{Cluster, ClusterDigest};
-use super::identity::are_equal_but_for_id;
+use super::identity::are_equal_for_drivers;
 use super::member::{LastBoot, MemberStatus, Progress};
 use super::plan::{Plan, PlanError};
 use super::startup::{
-    PEERS_ASKED_MAX, PeerData, RemainingData, StartupCheck, StartupState, boot_that_held_more,
-    has_remaining_data,
+    PEERS_ASKED_MAX, PeerData, StartupCheck, StartupState, boot_that_held_more, has_remaining_data,
 };
-use super::store_copies::{BootConflict, NotReadyReason};
+use super::store_copies::NotReadyReason;
 use crate::boundary::{AdminReply, Event, Output};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
-use crate::id::{CallId, NodeId, StoreId};
+use crate::id::{CallId, NodeId};
 use crate::message::{MembershipMessage, Message};
 use crate::pending_storage::Waiter;
 use crate::ring::{Partition, Phase, RingVersion};
@@ -62,6 +63,12 @@ pub(crate) struct Gossip {
     /// This node leaves as soon as its running requests have ended. It refuses new requests, because otherwise some
     /// request might always be running.
     is_closing: bool,
+    /// The highest fence under which this boot has answered a round of reaping.
+    agreed_fence: u64,
+    /// This is true if most members know this boot, so that its disk counts as the latest one.
+    is_known_to_majority: bool,
+    /// The peers that have sent requests, and whose states this node has not seen yet.
+    peers_to_greet: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -69,13 +76,14 @@ struct SavedState {
     digest: ClusterDigest,
     ring: RingVersion,
     fence: u64,
+    reaping_fence: u64,
     revision: u64,
 }
 
 impl SavedState {
     fn of(env: &Env, revision: u64) -> Self {
         let (ring, fence) = (env.cluster.ring.version(), env.cluster.fence);
-        Self { digest: env.cluster_digest, ring, fence, revision }
+        Self { digest: env.cluster_digest, ring, fence, reaping_fence: env.cluster.reaping_fence(), revision }
     }
 }
 
@@ -191,6 +199,9 @@ impl Gossip {
             if node != me && known.is_none_or(|known| known.contact.value != member.contact.value) {
                 cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
             }
+            if known.is_some_and(|known| known.lost != member.lost) {
+                cx.env.marks.forget_earlier_boots(node);
+            }
             if known.is_none_or(|known| known.status != member.status) {
                 cx.event(Event::MemberChanged { node, status: member.status });
                 has_status_changed = true;
@@ -199,7 +210,7 @@ impl Gossip {
         for bucket in now.newly_last_write_wins(&before) {
             cx.event(Event::LastWriteWins { bucket });
         }
-        if !are_equal_but_for_id(&now.metadata, &before.metadata) {
+        if !are_equal_for_drivers(&now.metadata, &before.metadata) {
             cx.event(Event::MetadataChanged);
         }
         if has_status_changed {
@@ -218,11 +229,40 @@ impl Gossip {
         self.revision += 1;
         self.has_news = true;
         self.gossip_soon(cx);
+        if now.reaping_fence() > before.reaping_fence() && self.is_ready() {
+            self.save(cx);
+        }
     }
 
-    /// Returns the fence that is on the disk. It remains valid after a crash.
-    pub fn saved_fence(&self) -> u64 {
-        self.saved.fence
+    /// Checks whether this node may answer a round of reaping under `fence`: it must remember the fence after a crash.
+    pub fn agree_to_fence(&mut self, fence: u64) -> bool {
+        let is_saved = self.saved.fence >= fence;
+        if is_saved {
+            self.agreed_fence = self.agreed_fence.max(fence);
+        }
+        is_saved
+    }
+
+    /// Records that tombstones are about to be reaped under `fence`, and tells their `homes`.
+    pub fn announce_reaping(&mut self, cx: &mut Cx, fence: u64, homes: BTreeSet<NodeId>) {
+        if fence > cx.env.cluster.reaping_fence() {
+            self.change(cx, |cluster| cluster.record_reaping(fence));
+            let me = cx.me();
+            homes.into_iter().filter(|home| *home != me).for_each(|home| self.send_state(cx, home));
+        }
+    }
+
+    /// Checks whether the disk knows of the last reaping. Until then, tombstones must stay: they are all that keeps an
+    /// old copy from bringing their keys back after a power cut.
+    pub fn has_saved_reaping(&self, env: &Env) -> bool {
+        self.saved.reaping_fence >= env.cluster.reaping_fence()
+    }
+
+    /// Takes over the fence that `from` has named.
+    pub fn adopt_fence(&mut self, cx: &mut Cx, from: NodeId, fence: u64) {
+        if fence > cx.env.cluster.fence && self.has_compared_with(cx, from) {
+            self.raise_fence(cx, fence);
+        }
     }
 
     /// Does nothing if the fence is higher already. Gossip tells the other nodes.
@@ -265,7 +305,7 @@ impl Gossip {
             MembershipMessage::Digest { digest, ready } => {
                 // This message does not say whether the peer holds all its data. The cluster's state does.
                 let is_lost = cx.env.cluster.is_lost(from);
-                self.on_digest(cx, from, digest, (ready, ready && !is_lost));
+                self.on_digest(cx, from, digest, PeerData::reported(ready, !is_lost), None);
             }
             MembershipMessage::Greeting { digest, ready, whole, mine, yours } => {
                 if !ready && self.is_ready() {
@@ -274,18 +314,26 @@ impl Gossip {
                     self.send_digest(cx, from);
                 }
                 cx.env.marks.note(from, mine);
-                if let Some(seen) = boot_that_held_more(yours, cx.env) {
+                if let Some(seen) = boot_that_held_more(yours, cx.env).filter(|_| !self.keeps_old_data()) {
                     self.start_yielding(cx, seen);
                 }
-                self.on_digest(cx, from, digest, (ready, whole));
+                self.on_digest(cx, from, digest, PeerData::reported(ready, whole), Some(mine.boot));
             }
             MembershipMessage::State { cluster, ready } => self.on_state(cx, from, &cluster, ready),
             MembershipMessage::Occupied(occupied) => self.on_occupied(cx, from, occupied),
         }
     }
 
-    fn on_digest(&mut self, cx: &mut Cx, from: NodeId, digest: ClusterDigest, (ready, whole): (bool, bool)) {
-        self.startup.note_answer(cx.time(), from, PeerData::reported(ready, whole));
+    fn on_digest(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        digest: ClusterDigest,
+        data: PeerData,
+        boot: Option<u64>,
+    ) {
+        self.startup.note_answer(cx.env, cx.time(), from, data, boot);
+        let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
             // A node that waits on an empty disk has only assumptions about the cluster. A peer that takes part knows
             // better, and sends its state as soon as it hears from this node.
@@ -301,40 +349,12 @@ impl Gossip {
             if !ready && self.is_ready() {
                 self.send_digest(cx, from);
             }
-            self.note_confirmed(cx, from, None);
+            self.note_compared(cx, from, None);
         }
         if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
             self.take_part_if_ready(cx, ready);
         }
         self.start_over_when_safe(cx);
-    }
-
-    /// Handles a rejection by `from`, which listens to another boot of this node. A node that already takes part
-    /// continues, unless the other boot certainly runs and has the lower random ID. In that case, this node yields.
-    fn on_occupied(&mut self, cx: &mut Cx, from: NodeId, BootConflict { by, is_proven }: BootConflict) {
-        self.startup.note_rejection(cx.time(), from);
-        if self.is_ready() && is_proven && by.life < cx.env.boot.life() {
-            self.start_yielding(cx, cx.env.boot.number);
-        }
-    }
-
-    /// Starts to yield, because this node must not rely on its data: the disk is an old copy, another boot has
-    /// precedence, or the store was damaged. `seen` is the number of the boot that peers have seen, or the number of this
-    /// boot if that one is not known.
-    fn start_yielding(&mut self, cx: &mut Cx, seen: u64) {
-        if self.startup_state() != StartupState::Yielding {
-            self.startup.start_yielding(seen);
-            self.send_digest_to_all(cx);
-            cx.event(Event::OldCopy { seen, number: cx.env.boot.number });
-        }
-    }
-
-    fn start_over_when_safe(&mut self, cx: &mut Cx) {
-        if self.startup_state() == StartupState::Yielding
-            && self.startup.members_awaited(cx.env, cx.time()) == 0
-        {
-            cx.start_over(self.startup.seen_boot);
-        }
     }
 
     fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
@@ -344,27 +364,16 @@ impl Gossip {
             }
             cx.env.forget_assumed_founding();
         }
-        if let Some(seen) = self.newer_boot(cx, theirs) {
-            if self.is_established(cx) {
-                self.keep_boot_valid(cx, theirs);
-            } else {
-                self.start_yielding(cx, seen);
-            }
-        }
-        if self.startup.remaining_data == RemainingData::Unknown
-            && has_remaining_data(cx.env)
-            && Self::has_lost_disk(cx, theirs)
-        {
-            self.startup.remaining_data = RemainingData::Untrusted { since: cx.time() };
-            self.start_yielding(cx, cx.env.boot.number);
-        }
+        self.check_own_store(cx, theirs);
         if self.startup_state() == StartupState::Yielding {
             let is_whole = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
-            self.startup.note_answer(cx.time(), from, PeerData::reported(ready, is_whole));
+            self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
+            self.startup.peers_fence = self.startup.peers_fence.max(ready.then_some(theirs.fence));
             return self.start_over_when_safe(cx);
         }
-        let is_lost = Self::has_lost_disk(cx, theirs);
-        self.note_confirmed(cx, from, Some(theirs));
+        let is_lost = Self::lacks_data(cx, theirs);
+        let is_refilling_old_copy = self.keeps_old_data() && cx.env.cluster.is_lost(cx.me());
+        self.note_compared(cx, from, Some(theirs));
         let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);
         let differs = *theirs != *cx.env.cluster;
         if differs {
@@ -375,12 +384,12 @@ impl Gossip {
             }
             self.adopt(cx, merged);
         }
-        if is_lost {
+        if is_lost || is_refilling_old_copy {
             // Do this after the merge. The state of the peers may contain this node's earlier contact, and its report
             // about an earlier loss, with higher counts than in the state before the merge. They must not replace the
             // new ones.
             self.update_own_entry(cx);
-            cx.env.needs_recovery = true;
+            cx.env.needs_recovery |= is_lost;
             self.set_lost(cx, true);
         }
         // A node that takes part answers one that still waits. Two waiting nodes must not answer each other, because
@@ -392,105 +401,10 @@ impl Gossip {
         self.take_part_if_ready(cx, ready);
     }
 
-    /// Checks whether this node has to adopt the cluster of `theirs`, although its own state says otherwise. `ready`
-    /// tells whether that peer takes part.
-    ///
-    /// A founder that starts on an empty disk assumes the first ring that its own release would create from its list of
-    /// members. If an earlier release has founded the cluster, that ring was a different one. The same is true if the
-    /// list contains nodes that are only to join a running cluster. This node may be one of them.
-    fn has_assumed_wrong_founding(&self, cx: &Cx, theirs: &Cluster, ready: bool) -> bool {
-        let is_waiting = self.startup_state() == StartupState::Waiting;
-        cx.env.boot.cluster.is_none()
-            && cx.env.cluster.has_same_settings(theirs)
-            && ((is_waiting && ready) || (theirs.is_active(cx.me()) && Self::has_lost_disk(cx, theirs)))
-    }
-
-    /// Returns the boot of this store that peers have seen, if this disk is an old copy. It is one if peers know a
-    /// later boot, another boot with the same number, or another store that this node has run on since.
-    fn newer_boot(&self, cx: &Cx, theirs: &Cluster) -> Option<u64> {
-        let seen = theirs.members.get(&cx.me())?.boots.get(&cx.env.boot.store)?;
-        let has_moved_on = cx.env.boot.cluster.is_some() && Self::contains_unknown_store(cx, theirs);
-        (has_moved_on || seen.outdates(&self.boot)).then_some(seen.number)
-    }
-
-    /// Checks whether the other members rely on this boot. It does not give way to a copy that was started later.
-    fn is_established(&self, cx: &Cx) -> bool {
-        self.is_ready() && cx.env.is_confirmed()
-    }
-
-    /// Keeps this boot valid after a copy of its disk was started elsewhere. The members then know a later boot of this
-    /// store. This boot takes the same number, and adds its own random ID.
-    fn keep_boot_valid(&mut self, cx: &mut Cx, theirs: &Cluster) {
-        let (me, store) = (cx.me(), cx.env.boot.store);
-        let Some(seen) = theirs.members.get(&me).and_then(|member| member.boots.get(&store)) else { return };
-        self.boot.number = seen.number;
-        self.boot.lives.extend(&seen.lives);
-        let boot = self.boot.clone();
-        self.change(cx, |cluster| {
-            cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
-        });
-    }
-
-    /// Checks whether this node has lost its disk: it has started on a new one, and peers know another store of this
-    /// node. A node usually learns this before it takes part. The exception is the first second of a new cluster, when
-    /// its founders may not know each other's stores yet.
-    fn has_lost_disk(cx: &Cx, theirs: &Cluster) -> bool {
-        cx.env.boot.cluster.is_none() && Self::contains_unknown_store(cx, theirs)
-    }
-
-    /// Checks whether `theirs` contains a store of this node that this node does not know.
-    fn contains_unknown_store(cx: &Cx, theirs: &Cluster) -> bool {
-        let (me, store) = (cx.me(), cx.env.boot.store);
-        let own = cx.env.cluster.members.get(&me);
-        let is_news =
-            |other: &StoreId| *other != store && own.is_none_or(|member| !member.boots.contains_key(other));
-        theirs.members.get(&me).is_some_and(|known| known.boots.keys().any(is_news))
-    }
-
-    /// Notes that `from` knows this boot, if its state `theirs` contains it. `None`: both have the same state.
-    fn note_confirmed(&self, cx: &mut Cx, from: NodeId, theirs: Option<&Cluster>) {
-        let cluster = theirs.unwrap_or(&cx.env.cluster);
-        let known = cluster.members.get(&cx.me()).and_then(|me| me.boots.get(&cx.env.boot.store));
-        if known.is_some_and(|known| known.includes(&self.boot)) {
-            cx.env.confirmed_by.insert(from);
-        }
-    }
-
-    /// Records whether this node has lost its disk and still lacks data. A restart must not forget this.
-    fn set_lost(&mut self, cx: &mut Cx, is_lost: bool) {
-        let me = cx.me();
-        self.change(cx, |cluster| cluster.members.update(me, |own| own.lost.set_if_different(me, is_lost)));
-    }
-
-    /// Lets this node take part if it has heard from enough peers. `ready` is true if the peer that answered last takes
-    /// part.
-    fn take_part_if_ready(&mut self, cx: &mut Cx, ready: bool) {
-        if self.startup_state() != StartupState::Waiting
-            || self.startup.rejecting_peer(cx.env, cx.time()).is_some()
-        {
-            return;
-        }
-        let may_begin = match cx.env.boot.cluster {
-            Some(_) => self.startup.has_heard_enough(cx.env, cx.time()),
-            None => ready || Self::is_being_founded(cx),
-        };
-        if may_begin {
-            self.take_part(cx);
-        }
-    }
-
-    /// Checks whether this node is a founder, and more than half of the founders have announced themselves.
-    fn is_being_founded(cx: &Cx) -> bool {
-        let founders = &cx.env.config.founders;
-        let is_known =
-            |node: &&NodeId| cx.env.cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
-        founders.contains(&cx.me()) && 2 * founders.iter().filter(is_known).count() > founders.len()
-    }
-
     pub fn on_timer(&mut self, cx: &mut Cx, work: WorkInProgress) {
         self.timer = None;
         if self.startup_state() == StartupState::Yielding {
-            self.startup.give_up_waiting(cx.env, cx.time());
+            self.keep_data_if_needed(cx);
             self.send_digest_to_all(cx);
             return self.rearm(cx);
         }
@@ -504,6 +418,9 @@ impl Gossip {
                 self.send_state(cx, node);
             }
         } else if let Some(node) = self.random_peers(cx, 1).pop() {
+            self.send_digest(cx, node);
+        }
+        for node in core::mem::take(&mut self.peers_to_greet) {
             self.send_digest(cx, node);
         }
         let has_recovered = cx.env.recovering.is_empty() && !cx.env.needs_recovery;
@@ -542,7 +459,7 @@ impl Gossip {
         for (call, plan, revision) in decided {
             admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
         }
-        if !self.unanswered_calls.is_empty() {
+        if !self.unanswered_calls.is_empty() || (is_saved && !self.has_saved_reaping(cx.env)) {
             self.save(cx);
         }
         self.gossip_soon(cx);

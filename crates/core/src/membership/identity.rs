@@ -21,6 +21,7 @@ mod laws;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cluster::Cluster;
+use super::history::is_history;
 use super::metadata::{Metadata, MetadataValue};
 use super::register::Register;
 use crate::id::{ClusterId, NodeId, StoreId};
@@ -76,10 +77,10 @@ impl Cluster {
     }
 }
 
-/// Checks whether two states have the same entries, apart from the cluster's identity.
-pub(crate) fn are_equal_but_for_id(a: &Metadata, b: &Metadata) -> bool {
-    let is_not_id = |entry: &(&alloc::vec::Vec<u8>, _)| entry.0 != ENTRY_NAME;
-    a.iter().filter(is_not_id).eq(b.iter().filter(is_not_id))
+/// Checks whether two states have the same entries, apart from those that the core writes itself.
+pub(crate) fn are_equal_for_drivers(a: &Metadata, b: &Metadata) -> bool {
+    let is_of_driver = |entry: &(&alloc::vec::Vec<u8>, _)| entry.0 != ENTRY_NAME && !is_history(entry.0);
+    a.iter().filter(is_of_driver).eq(b.iter().filter(is_of_driver))
 }
 
 fn new_entry(count: u64, by: NodeId, id: ClusterId) -> Register<Option<MetadataValue>> {

@@ -169,7 +169,7 @@ impl Progress {
 /// is a store that starts with the same number if another boot with this number was seen already.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LastBoot {
-    /// Each store counts its boots from 1.
+    /// Each store counts its boots from 1. After a restore from backups, 0 means that only the store is known.
     pub number: u64,
     /// The random IDs of all boots with this number. There is one, unless the store was copied.
     pub lives: BTreeSet<u64>,

@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::cluster::Cluster;
+use super::history::is_history;
 use super::register::Register;
 use crate::id::NodeId;
 
@@ -66,7 +67,8 @@ impl Cluster {
             }
         }
         // After a network partition, the limits may be exceeded. Accept changes that do not add to that.
-        if after.len() > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
+        let count = after.keys().filter(|name| !is_history(name)).count();
+        if count > METADATA_ENTRIES_MAX && after.len() > self.metadata.len() {
             return Err(MetadataError::TooMany { limit: METADATA_ENTRIES_MAX });
         }
         let bytes = total_bytes(&after);
@@ -81,7 +83,11 @@ impl Cluster {
 fn total_bytes(entries: &Metadata) -> usize {
     let value_bytes =
         |entry: &Register<Option<MetadataValue>>| entry.value.as_ref().map_or(0, |value| value.0.len());
-    entries.iter().map(|(name, entry)| name.len() + value_bytes(entry)).sum()
+    entries
+        .iter()
+        .filter(|(name, _)| !is_history(name))
+        .map(|(name, entry)| name.len() + value_bytes(entry))
+        .sum()
 }
 
 impl fmt::Display for MetadataError {

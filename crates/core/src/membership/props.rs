@@ -8,6 +8,7 @@
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};
+use core::ops::RangeInclusive;
 
 use super::cluster::Cluster;
 use super::register::Register;
@@ -294,12 +295,6 @@ pub struct EffectiveProps {
 }
 
 impl EffectiveProps {
-    fn with_bucket_props(&self, of_bucket: Option<&Register<Props>>) -> Self {
-        let combined = of_bucket.map_or(*self, |register| self.with(&register.value));
-        // These two come from the bucket type, even if they were set for a bucket of the default type.
-        Self { datatype: self.datatype, write_once: self.write_once, ..combined }
-    }
-
     #[must_use]
     pub fn with(&self, props: &Props) -> Self {
         Self {
@@ -312,16 +307,18 @@ impl EffectiveProps {
             node_confirms: props.node_confirms.unwrap_or(self.node_confirms),
             notfound_ok: props.notfound_ok.unwrap_or(self.notfound_ok),
             basic_quorum: props.basic_quorum.unwrap_or(self.basic_quorum),
-            policy: self.policy_with(props),
+            policy: self.policy_with(props, None),
             datatype: props.datatype.or(self.datatype),
             hll_precision: props.hll_precision.unwrap_or(self.hll_precision),
             write_once: props.write_once.unwrap_or(self.write_once),
         }
     }
 
-    fn policy_with(&self, props: &Props) -> Policy {
+    /// A policy does not show what `allow_mult` is behind last-write-wins, so `inherited` has to say that.
+    fn policy_with(&self, props: &Props, inherited: Option<&Props>) -> Policy {
         let last_write_wins = props.last_write_wins.unwrap_or(self.policy == Policy::LastWriteWins);
-        let allow_mult = props.allow_mult.unwrap_or(self.policy != Policy::OneValue);
+        let allow_mult = props.allow_mult.or(inherited.and_then(|inherited| inherited.allow_mult));
+        let allow_mult = allow_mult.unwrap_or(self.policy != Policy::OneValue);
         let write_once = props.write_once.unwrap_or(self.write_once);
         match (last_write_wins, allow_mult && !write_once) {
             (true, _) => Policy::LastWriteWins,
@@ -338,8 +335,21 @@ impl Cluster {
 
     /// Applies the properties of the type and the bucket of `key` to `defaults`, the settings of the node.
     pub fn effective_props(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
-        let of_type = self.effective_props_of_type(key.bucket_type(), defaults);
-        if self.props.is_empty() { of_type } else { of_type.with_bucket_props(self.bucket_props(key)) }
+        self.combine_props(key.bucket_type(), self.bucket_props(key), defaults)
+    }
+
+    fn combine_props(
+        &self,
+        bucket_type: &[u8],
+        own: Option<&Register<Props>>,
+        defaults: &EffectiveProps,
+    ) -> EffectiveProps {
+        let of_type = self.effective_props_of_type(bucket_type, defaults);
+        let Some(Register { value: own, .. }) = own else { return of_type };
+        let policy = of_type.policy_with(own, self.props_of_type(bucket_type));
+        // These two come from the bucket type, even if they were set for a bucket of the default type.
+        let EffectiveProps { datatype, write_once, .. } = of_type;
+        EffectiveProps { policy, datatype, write_once, ..of_type.with(own) }
     }
 
     fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
@@ -351,7 +361,7 @@ impl Cluster {
     }
 
     pub fn effective_props_of(&self, bucket: &Bucket, defaults: &EffectiveProps) -> EffectiveProps {
-        self.effective_props_of_type(&bucket.bucket_type, defaults).with_bucket_props(self.props.get(bucket))
+        self.combine_props(&bucket.bucket_type, self.props.get(bucket), defaults)
     }
 
     /// Returns the effective properties of the buckets of a type that have no properties of their own.
@@ -365,22 +375,33 @@ impl Cluster {
         self.props_of_type(name).map_or(defaults, |of_type| defaults.with(of_type))
     }
 
-    /// Checks whether `key` may have been written when it had fewer homes than now.
-    pub(crate) fn may_have_had_fewer_homes(&self, key: &Key) -> bool {
-        self.were_props_changed(key.bucket_type(), self.bucket_props(key))
+    /// Returns the numbers of homes with which `key` may have been written, if its bucket has `n` homes now.
+    pub(crate) fn home_counts_of_key(&self, key: &Key, n: u8) -> RangeInclusive<u8> {
+        self.home_counts(key.bucket_type(), key.bucket(), self.bucket_props(key), n)
     }
 
-    /// Checks whether keys of `bucket` may have been written when they had fewer homes than now. This is possible only
-    /// if the properties of the bucket or its bucket type were changed after they had been set. Before they were first
-    /// set, the number of homes was that of the bucket type or the cluster's N, and no bucket can have more homes than
-    /// these.
-    pub(crate) fn bucket_may_have_had_fewer_homes(&self, bucket: &Bucket) -> bool {
-        self.were_props_changed(&bucket.bucket_type, self.props.get(bucket))
+    pub(crate) fn home_counts_of_bucket(&self, bucket: &Bucket, n: u8) -> RangeInclusive<u8> {
+        self.home_counts(&bucket.bucket_type, &bucket.name, self.props.get(bucket), n)
     }
 
-    fn were_props_changed(&self, bucket_type: &[u8], of_bucket: Option<&Register<Props>>) -> bool {
-        let of_type = self.types.get(bucket_type).map_or(0, |bucket_type| bucket_type.props.count);
-        of_type > 1 || of_bucket.is_some_and(|register| register.count > 1)
+    /// Properties do not tell what they have replaced. So any number is possible after a second setting, and after two
+    /// first ones that have competed. Before its first setting, a bucket had the homes of its type or of the cluster.
+    fn home_counts(
+        &self,
+        bucket_type: &[u8],
+        name: &[u8],
+        own: Option<&Register<Props>>,
+        n: u8,
+    ) -> RangeInclusive<u8> {
+        let of_type = self.types.get(bucket_type).map(|bucket_type| &bucket_type.props);
+        let was_replaced = |register: Option<&Register<Props>>, name| {
+            register.is_some_and(|register| register.count > 1 || self.had_competing_homes(bucket_type, name))
+        };
+        if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {
+            return 1..=self.n;
+        }
+        let inherited = of_type.and_then(|register| register.value.n_val).unwrap_or(self.n);
+        n.min(inherited)..=n.max(inherited)
     }
 
     /// Changes only the properties that are set in `props`. The others keep their value.
@@ -486,179 +507,4 @@ impl fmt::Display for PropsError {
 impl core::error::Error for PropsError {}
 
 #[cfg(test)]
-mod tests {
-    use alloc::collections::BTreeMap;
-    use alloc::vec;
-
-    use quickcheck::{Arbitrary, Gen, quickcheck};
-
-    use super::*;
-    use crate::config::Config;
-    use crate::ring::Ring;
-
-    impl Arbitrary for Props {
-        fn arbitrary(g: &mut Gen) -> Self {
-            let quorums = [
-                Quorum::Default,
-                Quorum::One,
-                Quorum::Majority,
-                Quorum::All,
-                Quorum::Count(u8::arbitrary(g) % 5),
-            ];
-            let quorum = |g: &mut Gen| bool::arbitrary(g).then(|| *g.choose(&quorums).expect("five"));
-            let small = |g: &mut Gen| bool::arbitrary(g).then(|| u8::arbitrary(g) % 5);
-            Self {
-                n_val: small(g),
-                r: quorum(g),
-                w: quorum(g),
-                pr: quorum(g),
-                pw: quorum(g),
-                dw: quorum(g),
-                node_confirms: small(g),
-                notfound_ok: Option::arbitrary(g),
-                basic_quorum: Option::arbitrary(g),
-                allow_mult: Option::arbitrary(g),
-                last_write_wins: Option::arbitrary(g),
-                datatype: bool::arbitrary(g).then(|| *g.choose(&Datatype::ALL).expect("five")),
-                hll_precision: small(g),
-                write_once: Option::arbitrary(g),
-                others: Vec::<(u8, u8)>::arbitrary(g)
-                    .into_iter()
-                    .map(|(a, b)| (vec![a % 4], vec![b]))
-                    .collect(),
-            }
-        }
-    }
-
-    fn cluster() -> Cluster {
-        let founders: Vec<NodeId> = (1..=3).map(NodeId).collect();
-        Cluster::founded(&founders, Ring::new(&founders, 8, 3).unwrap(), 3, &BTreeMap::new())
-    }
-
-    fn bucket(name: u8) -> Bucket {
-        Bucket { bucket_type: b"default".to_vec(), name: vec![name % 3] }
-    }
-
-    /// Sets and resets properties on two nodes that cannot reach each other.
-    fn two_sides(steps: &[(bool, u8, Option<Props>)]) -> [Cluster; 2] {
-        let mut sides = [cluster(), cluster()];
-        for (side, name, props) in steps {
-            let (by, side) = (NodeId(1 + u64::from(*side)), &mut sides[usize::from(*side)]);
-            match props {
-                // Invalid properties are refused, and change nothing.
-                Some(props) => drop(side.set_props(by, bucket(*name), props.clone())),
-                None => side.reset_props(by, &bucket(*name)),
-            }
-        }
-        sides
-    }
-
-    fn merged(a: &Cluster, b: &Cluster) -> Cluster {
-        let mut merged = a.clone();
-        merged.merge(b);
-        merged
-    }
-
-    quickcheck! {
-        fn merging_keeps_the_whole_properties_of_one_side(
-            steps: Vec<(bool, u8, Option<Props>)>
-        ) -> bool {
-            let [a, b] = two_sides(&steps);
-            let both = merged(&a, &b);
-            both == merged(&b, &a)
-                && both.digest() == merged(&b, &a).digest()
-                && merged(&both, &a) == both
-                && both.props.iter().all(|(bucket, left)| {
-                    [&a, &b].into_iter().any(|side| side.props.get(bucket) == Some(left))
-                })
-        }
-
-        fn a_later_change_wins_on_all_nodes(steps: Vec<(bool, u8, Option<Props>)>, props: Props) -> bool {
-            let [a, b] = two_sides(&steps);
-            let mut both = merged(&a, &b);
-            let accepted = both.set_props(NodeId(1), bucket(0), props).is_ok();
-            let expected = both.props_of(&bucket(0));
-            !accepted || merged(&b, &both).props_of(&bucket(0)) == expected
-        }
-
-        fn requests_can_meet_all_accepted_properties(props: Props, request: Option<u8>) -> bool {
-            use crate::boundary::{ReadOptions, WriteOptions};
-            use crate::coordinator::quorum::Needs;
-            let mut cluster = cluster();
-            let Ok(()) = cluster.set_props(NodeId(1), bucket(0), props) else { return true };
-            let defaults = Config::new(NodeId(1), cluster.ring.clone()).effective_props();
-            let effective_props = defaults.with(&cluster.props_of(&bucket(0)));
-            let n = request.map(|n| 1 + n % effective_props.n);
-            let fits = |needs: Needs| needs.total >= 1 && needs.total <= needs.n && needs.homes <= needs.n;
-            Needs::of_read(&ReadOptions { n, ..ReadOptions::default() }, &effective_props).is_ok_and(fits)
-                && Needs::of_write(&WriteOptions { n, ..WriteOptions::default() }, &effective_props).is_ok_and(fits)
-        }
-
-        fn digests_differ_exactly_if_properties_differ(a: Props, b: Props) -> bool {
-            let with = |props: Props| {
-                let mut cluster = cluster();
-                cluster.props.entry(bucket(0)).or_default().set(NodeId(1), props);
-                cluster.digest()
-            };
-            (with(a.clone()) == with(b.clone())) == (a == b)
-        }
-    }
-
-    #[test]
-    fn impossible_quorums_are_refused() {
-        let check = |props: Props| props.check(3);
-        let error = |name, asked, least, n| Err(PropsError::Quorum { name, asked, least, n });
-        assert_eq!(
-            check(Props { n_val: Some(0), ..Props::default() }),
-            Err(PropsError::Replicas { asked: 0, n: 3 })
-        );
-        assert_eq!(
-            check(Props { n_val: Some(4), ..Props::default() }),
-            Err(PropsError::Replicas { asked: 4, n: 3 })
-        );
-        let r = |count, n_val| Props { r: Some(Quorum::Count(count)), n_val, ..Props::default() };
-        assert_eq!(check(r(3, None)), Ok(()));
-        assert_eq!(check(r(3, Some(2))), error("r", 3, 1, 2));
-        assert_eq!(check(r(0, None)), error("r", 0, 1, 3));
-        assert_eq!(check(Props { pr: Some(Quorum::Count(0)), ..Props::default() }), Ok(()));
-        assert_eq!(
-            check(Props { node_confirms: Some(4), ..Props::default() }),
-            error("node_confirms", 4, 0, 3)
-        );
-    }
-
-    #[test]
-    fn the_number_of_buckets_with_properties_is_limited() {
-        let mut cluster = cluster();
-        let props = Props { n_val: Some(2), ..Props::default() };
-        let name =
-            |number: usize| Bucket { bucket_type: b"default".to_vec(), name: number.to_le_bytes().to_vec() };
-        for number in 0..PROPS_BUCKETS_MAX {
-            assert_eq!(cluster.set_props(NodeId(1), name(number), props.clone()), Ok(()));
-        }
-        let full = Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
-        assert_eq!(cluster.set_props(NodeId(1), name(PROPS_BUCKETS_MAX), props.clone()), full);
-        assert_eq!(cluster.set_props(NodeId(1), name(0), Props { n_val: Some(1), ..props.clone() }), Ok(()));
-        let long = Bucket { bucket_type: vec![b't'; 12], name: vec![b'b'; 501] };
-        assert_eq!(
-            cluster.set_props(NodeId(1), long, props),
-            Err(PropsError::Name { bytes: 513, limit: 512 })
-        );
-    }
-
-    #[test]
-    fn last_write_wins_overrides_allow_mult_and_a_bucket_overrides_the_node() {
-        let with = |policy, allow_mult, last_write_wins| {
-            let defaults = Config::new(NodeId(1), cluster().ring).effective_props();
-            EffectiveProps { policy, ..defaults }
-                .with(&Props { allow_mult, last_write_wins, ..Props::default() })
-                .policy
-        };
-        let keep = Policy::KeepSiblings;
-        assert_eq!(with(keep, None, None), Policy::KeepSiblings);
-        assert_eq!(with(keep, Some(false), None), Policy::OneValue);
-        assert_eq!(with(keep, Some(true), Some(true)), Policy::LastWriteWins);
-        assert_eq!(with(Policy::LastWriteWins, None, Some(false)), Policy::KeepSiblings);
-        assert_eq!(with(Policy::LastWriteWins, None, None), Policy::LastWriteWins);
-    }
-}
+mod tests;

@@ -3,18 +3,17 @@
 //!
 //! A node starts as [`StartupState::Waiting`]. It does not answer clients, and has no vote as a replica, because its
 //! disk may be older than what it once acknowledged. It asks its peers, which remember how much its store held
-//! ([`StoreMark`]). If the store still holds that much, the node becomes [`StartupState::Ready`].
+//! ([`StoreMark`]), and compares its state with theirs. If nothing is missing, the node becomes [`StartupState::Ready`].
 //!
-//! If the store holds less, the node becomes [`StartupState::Yielding`]. The data of such a store cannot be used,
-//! because the cluster may have deleted some of it since, and removed the tombstones too. But the node puts this data
-//! aside only while enough other members hold all the data that they should. Several nodes never do this at the same
-//! time, and a store that its peers listen to never does it.
+//! Otherwise the node becomes [`StartupState::Yielding`]. The data of such a store should not be used, because the
+//! cluster may have deleted some of it since, and removed the tombstones too. But the node puts this data aside only
+//! while enough other members hold all the data that they should. The same applies to a store that has found damage in
+//! itself: it continues under a new ID with its remaining data, which may be old too.
 //!
-//! The same applies to a store that has found damage in itself. It continues under a new ID with its remaining data,
-//! which may be old too. If the other members cannot do without this data for [`DAMAGED_STORE_WAIT_INTERVALS`], the
-//! node uses it after all. Deleted keys may then return, but no acknowledged write is lost that any node still holds.
+//! If the other members cannot do without the data, the node keeps it, and fetches the rest. Deleted keys may then
+//! return, but no acknowledged write is lost that any node still holds.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::store_copies::{NotReadyReason, StoreMark};
 use crate::boundary::Quorum;
@@ -30,6 +29,11 @@ const ANSWER_VALID_INTERVALS: u32 = 5;
 /// The number of gossip intervals for which a node with a damaged store waits until the others can do without its
 /// remaining data.
 const DAMAGED_STORE_WAIT_INTERVALS: u32 = 60;
+/// A peer that takes no part this many gossip intervals after [`Config::start_wait`](crate::Config) waits for others.
+const PEER_START_INTERVALS: u32 = 2;
+/// The number of gossip intervals between the decision of a node to keep its data, and its return. In this time, the
+/// peers that wait with it come to the same decision.
+const KEEP_DELAY_INTERVALS: u32 = 2;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum StartupState {
@@ -53,6 +57,12 @@ pub(super) struct StartupCheck {
     /// The boot of this store that peers have seen instead of this one. It is valid only in [`StartupState::Yielding`].
     pub seen_boot: u64,
     pub remaining_data: RemainingData,
+    /// The time at which this node has found that the other members cannot do without its data.
+    needed_since: Option<Instant>,
+    /// The highest fence of the peers that take part, as they have reported it to this node while it yields.
+    pub peers_fence: Option<u64>,
+    /// The peers whose state does not show that this disk is an old copy.
+    pub compared_with: BTreeSet<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,7 +72,7 @@ pub(super) enum RemainingData {
     Unknown,
     /// The node puts the data aside once the others can do without it. It has waited for that `since` this time.
     Untrusted { since: Instant },
-    /// The node uses the data.
+    /// The node uses the data of its damaged store or old copy.
     Used,
 }
 
@@ -70,6 +80,10 @@ pub(super) enum RemainingData {
 struct PeerAnswer {
     at: Instant,
     data: PeerData,
+    /// The boot of the peer, if it has named it.
+    boot: Option<u64>,
+    /// The time since which this boot has given the same answer without a pause.
+    since: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,10 +111,16 @@ impl StartupCheck {
         Self { started_at: now, ..Self::default() }
     }
 
-    pub fn note_answer(&mut self, now: Instant, from: NodeId, data: PeerData) {
-        if self.state != StartupState::Ready {
-            self.answers.insert(from, PeerAnswer { at: now, data });
+    pub fn note_answer(&mut self, env: &Env, now: Instant, from: NodeId, data: PeerData, boot: Option<u64>) {
+        if self.state == StartupState::Ready {
+            return;
         }
+        let continued = self.answers.get(&from).filter(|last| {
+            let is_same_boot = boot.is_none() || boot == last.boot;
+            last.data == data && is_same_boot && now.since(last.at) <= env.config.gossip_interval
+        });
+        let (boot, since) = continued.map_or((boot, now), |last| (last.boot, last.since));
+        self.answers.insert(from, PeerAnswer { at: now, data, boot, since });
     }
 
     pub fn note_rejection(&mut self, now: Instant, by: NodeId) {
@@ -111,18 +131,18 @@ impl StartupCheck {
     pub fn rejecting_peer(&self, env: &Env, now: Instant) -> Option<NodeId> {
         let (peer, at) = self.rejected_by?;
         let is_valid = now.since(at) < env.config.gossip_interval * ANSWER_VALID_INTERVALS;
-        (is_valid && self.state == StartupState::Waiting).then_some(peer)
+        is_valid.then_some(peer)
     }
 
-    /// Checks whether every reachable member has reported what it remembers of this store, or the time to wait for them
-    /// is up. In a large cluster, [`PEERS_ASKED_MAX`] members are enough.
+    /// Checks whether every reachable member has reported what it remembers of this store and of the cluster, or the
+    /// time to wait for them is up. In a large cluster, [`PEERS_ASKED_MAX`] members are enough.
     pub fn has_heard_enough(&self, env: &Env, now: Instant) -> bool {
         let others =
             env.cluster.active().filter(|node| *node != env.config.node && !env.is_unavailable(*node));
         let (mut others_count, mut answered) = (0, 0);
         for node in others {
             others_count += 1;
-            answered += usize::from(self.answers.contains_key(&node));
+            answered += usize::from(self.answers.contains_key(&node) && self.compared_with.contains(&node));
         }
         answered >= others_count.min(PEERS_ASKED_MAX) || self.is_time_up(env, now)
     }
@@ -138,15 +158,56 @@ impl StartupCheck {
         self.seen_boot = seen;
         // Peers that have answered before may be yielding too by now.
         self.answers.clear();
+        self.compared_with.clear();
     }
 
-    /// Decides to use the remaining data of a damaged store, if the node has waited too long for the other members.
-    pub fn give_up_waiting(&mut self, env: &Env, now: Instant) {
-        if let RemainingData::Untrusted { since } = self.remaining_data
-            && now.since(since) >= env.config.gossip_interval * DAMAGED_STORE_WAIT_INTERVALS
-        {
-            (self.state, self.remaining_data) = (StartupState::Waiting, RemainingData::Used);
+    /// Decides whether this node keeps the data that it was to put aside. If so, it waits for its peers as after a start.
+    pub fn decide_to_keep_data(&mut self, env: &Env, now: Instant) -> bool {
+        let waited =
+            |since: Instant, intervals: u32| now.since(since) >= env.config.gossip_interval * intervals;
+        if self.needed_since.is_none() && self.is_data_needed(env, now) {
+            self.needed_since = Some(now);
         }
+        let has_given_up = matches!(self.remaining_data,
+            RemainingData::Untrusted { since } if waited(since, DAMAGED_STORE_WAIT_INTERVALS));
+        let is_due =
+            has_given_up || self.needed_since.is_some_and(|since| waited(since, KEEP_DELAY_INTERVALS));
+        if is_due {
+            let (rejected_by, remaining_data) = (self.rejected_by, RemainingData::Used);
+            *self = Self { rejected_by, remaining_data, ..Self::new(now) };
+        }
+        is_due
+    }
+
+    /// Checks whether so many other members lack data that this disk may have the last copy of an acknowledged write.
+    /// Members that wait as this one does always count, because none of them could ever go first. Members that recover
+    /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back.
+    fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
+        let Env { config, cluster, .. } = env;
+        let is_harmless =
+            env.boot.cluster.is_some() && self.peers_fence.is_some_and(|it| it <= cluster.fence);
+        let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
+        let lacks_data = |answer: &&PeerAnswer| match answer.data {
+            PeerData::Whole => false,
+            PeerData::Recovering => is_harmless,
+            PeerData::Undecided => answer.at.since(answer.since) >= start_time,
+        };
+        let lacking =
+            cluster.active().filter_map(|node| self.valid_answer(env, now, node)).filter(lacks_data);
+        lacking.count() > others_that_may_lack_data(env) as usize
+            && self.rejecting_peer(env, now).is_none()
+            && config.flaw != Some(Flaw::OldCopiesWaitForEachOther)
+    }
+
+    fn valid_answer(&self, env: &Env, now: Instant, node: NodeId) -> Option<&PeerAnswer> {
+        let valid_for = env.config.gossip_interval * ANSWER_VALID_INTERVALS;
+        self.answers.get(&node).filter(|answer| now.since(answer.at) < valid_for)
+    }
+
+    pub fn may_put_data_aside(&self, env: &Env, now: Instant) -> bool {
+        self.state == StartupState::Yielding
+            && self.needed_since.is_none()
+            && self.members_awaited(env, now) == 0
     }
 
     /// Returns how many more members must report that they hold all their data before this node may put its own data
@@ -154,21 +215,17 @@ impl StartupCheck {
     /// including this one. If several nodes want to put their data aside, they do it one after the other, and the one
     /// with the lowest ID goes first. A node does not wait until the others have recovered: that can take longer than
     /// [`DAMAGED_STORE_WAIT_INTERVALS`].
-    pub fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
+    fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
         let Env { config, cluster, .. } = env;
-        let valid_for = config.gossip_interval * ANSWER_VALID_INTERVALS;
-        let w = config.w.resolve(Quorum::Majority, config.n).unwrap_or(config.n);
-        let may_lack = u32::from(w.saturating_sub(2));
         let (mut lacking, mut is_first) = (0_u32, true);
         for node in cluster.active().filter(|node| *node != config.node) {
-            let answer = self.answers.get(&node).filter(|answer| now.since(answer.at) < valid_for);
-            let data = answer.map(|answer| answer.data);
+            let data = self.valid_answer(env, now, node).map(|answer| answer.data);
             if data != Some(PeerData::Whole) {
                 lacking += 1;
                 is_first &= data != Some(PeerData::Undecided) || node > config.node;
             }
         }
-        match lacking.saturating_sub(may_lack) {
+        match lacking.saturating_sub(others_that_may_lack_data(env)) {
             0 if !is_first => 1,
             awaited => awaited,
         }
@@ -186,6 +243,11 @@ impl StartupCheck {
             }),
         }
     }
+}
+
+/// Returns W - 2.
+fn others_that_may_lack_data(Env { config, .. }: &Env) -> u32 {
+    u32::from(config.w.resolve(Quorum::Majority, config.n).unwrap_or(config.n).saturating_sub(2))
 }
 
 /// Checks whether the disk holds the remaining data of a damaged store: there is data, but no cluster state.

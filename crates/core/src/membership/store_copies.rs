@@ -1,12 +1,14 @@
 //! Detects that a node runs on an old copy of its disk, or that another process runs on a copy of it.
 //!
 //! Disks get copied: a backup is restored next to the running cluster, a snapshot is put back, or a machine is cloned.
-//! Boot numbers alone cannot tell a copy from the original, because the copy may have been started more often. Three
+//! Boot numbers alone cannot tell a copy from the original, because the copy may have been started more often. Four
 //! rules can:
 //!
 //! - **Peers remember how much a store held.** Each acknowledgement carries a [`StoreMark`]. A store that starts with
 //!   less than a peer remembers is an old copy, or has lost data. This holds even if it has the highest boot number
 //!   ([`StoreMark::lacks`]).
+//! - **The cluster remembers its last reaping.** Marks are only in memory. But all members save a fence before
+//!   tombstones are reaped, so a disk with a lower fence is an old copy, however often its peers were restarted.
 //! - **Peers keep listening to the boot that they listen to already.** Each boot draws a random ID, its *life*. Before
 //!   a driver accepts a connection from a peer, it asks [`PeerAdmission`], which rejects the connection if the driver
 //!   still receives messages from another boot of the same node.
@@ -69,6 +71,13 @@ impl StoreMarks {
                 known.highest.push(mark);
                 known.highest.drain(..known.highest.len().saturating_sub(Self::KEPT_MAX));
             }
+        }
+    }
+
+    /// Forgets what `node` held before its current boot. It knows that it has lost data, and may go on with the rest.
+    pub fn forget_earlier_boots(&mut self, node: NodeId) {
+        if let Some(NodeMarks { last, highest }) = self.0.get_mut(&node) {
+            *highest = alloc::vec![*last];
         }
     }
 
@@ -190,7 +199,7 @@ impl fmt::Display for NotReadyReason {
             Self::OldCopy { awaited } => write!(
                 f,
                 "it is on a disk with less data than its peers remember; it puts that aside and fetches everything anew once \
-                 {awaited} more members are up and hold all that they should"
+                 {awaited} more members are up and hold all that they should, or keeps it if they turn out to lack data too"
             ),
         }
     }

@@ -34,7 +34,8 @@ impl Machines {
     pub(super) fn on_coverage_message(&mut self, cx: &mut Cx, from: NodeId, message: CoverageMessage) {
         match message {
             CoverageMessage::Ask { op, n, scan } => {
-                LocalScan::on_ask(cx, from, op, n, scan, self.gossip.is_ready());
+                let takes_part = self.gossip.is_ready() && self.gossip.has_compared_with(cx, from);
+                LocalScan::on_ask(cx, from, op, n, scan, takes_part);
             }
             CoverageMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),
         }

@@ -17,7 +17,9 @@ use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
-use crate::membership::{self, Cluster, Plan, PlanError, StartupState, WorkInProgress, are_equal_but_for_id};
+use crate::membership::{
+    self, Cluster, Plan, PlanError, StartupState, WorkInProgress, are_equal_for_drivers,
+};
 use crate::message::{
     AntiEntropyMessage, LivenessMessage, Message, ReapMessage, ReplicaError, ReplicaMessage,
 };
@@ -44,6 +46,14 @@ impl Machines {
         if !self.postponed.is_empty() && self.gossip.is_ready() {
             for timer in core::mem::take(&mut self.postponed) {
                 self.on_timer(cx, timer);
+            }
+        }
+        if self.reaper.has_drops() {
+            if let Some((fence, homes)) = self.reaper.take_announcement() {
+                self.gossip.announce_reaping(cx, fence, homes);
+            }
+            if self.gossip.has_saved_reaping(cx.env) {
+                self.reaper.release_drops(cx);
             }
         }
         if core::mem::take(&mut cx.env.needs_recovery) {
@@ -243,7 +253,7 @@ impl Machines {
     /// for example, knows no users.
     fn reject_waiting_clients(&mut self, cx: &mut Cx, known: &Cluster) {
         if !self.waiting_clients.is_empty()
-            && !are_equal_but_for_id(&cx.env.cluster.metadata, &known.metadata)
+            && !are_equal_for_drivers(&cx.env.cluster.metadata, &known.metadata)
         {
             for (request, _) in self.waiting_clients.drain(..) {
                 cx.reply(request.call, Err(ClientError::NotAMember));
@@ -290,11 +300,13 @@ impl Machines {
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
             Message::AntiEntropy(message) => match self.gossip.startup_state() {
-                StartupState::Ready => self.on_anti_entropy(cx, from, message),
+                StartupState::Ready if self.gossip.has_compared_with(cx, from) => {
+                    self.on_anti_entropy(cx, from, message)
+                }
                 // This node replies that it holds nothing, so that a home that recovers its data does not have to wait
                 // for it.
                 StartupState::Yielding => ExchangeServer::reply_no_difference(cx, from, &message),
-                StartupState::Waiting => {}
+                StartupState::Ready | StartupState::Waiting => {}
             },
             Message::Membership(message) => {
                 let known = Arc::clone(&cx.env.cluster);
@@ -329,7 +341,9 @@ impl Machines {
         match message {
             // This node may not know yet whether its disk is an old copy. Until then, its data must not count as a vote,
             // and new data could be moved away with the old copy.
-            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. } if !is_ready => {
+            ReplicaMessage::Read { op, .. } | ReplicaMessage::ReadDigest { op, .. }
+                if !is_ready || !self.gossip.has_compared_with(cx, from) =>
+            {
                 ReplicaServer::read_reply(cx, from, op, Err(self.reason_against_reads()));
             }
             ReplicaMessage::Write { op, .. } | ReplicaMessage::Confirm { op, .. } if !is_ready => {
@@ -346,7 +360,7 @@ impl Machines {
             ReplicaMessage::Write { op, fence, .. } if ReplicaServer::is_fenced(cx, from, op, fence) => {}
             ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
                 if fence != ReplicaServer::UNFENCED {
-                    self.gossip.raise_fence(cx, fence);
+                    self.gossip.adopt_fence(cx, from, fence);
                 }
                 if hint_home.is_none() && !cx.is_home(&key) {
                     let partition = cx.env.cluster.ring.partition(key.token());
@@ -391,7 +405,7 @@ impl Machines {
 
     fn on_write_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, result: Result<(), ReplicaError>) {
         if let Err(ReplicaError::Fenced(fence)) = result {
-            self.gossip.raise_fence(cx, fence);
+            self.gossip.adopt_fence(cx, from, fence);
         }
         match cx.env.peer_requests.on_reply(op) {
             Some(Requester::Puts) => self.puts.on_write_reply(cx, from, op, result),
@@ -413,9 +427,8 @@ impl Machines {
     fn on_reap(&mut self, cx: &mut Cx, from: NodeId, message: ReapMessage) {
         match message {
             ReapMessage::Ask { op, keys, fence } => {
-                self.gossip.raise_fence(cx, fence);
-                // This node may agree only if it will remember the fence after a crash.
-                if self.gossip.saved_fence() >= fence {
+                self.gossip.adopt_fence(cx, from, fence);
+                if self.gossip.agree_to_fence(fence) {
                     Reaper::on_ask(cx, from, op, keys);
                 }
             }
@@ -425,7 +438,7 @@ impl Machines {
             }
             ReapMessage::Drop { mut keys } => {
                 keys.retain(|(key, _)| cx.is_home(key));
-                Reaper::drop_tombstones(cx, keys);
+                self.reaper.queue_drop(cx.me(), keys);
             }
         }
     }

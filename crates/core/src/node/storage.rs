@@ -77,7 +77,7 @@ impl Machines {
             (Names { result, .. }, Some(Waiter::ReapNames { op, keys })) => {
                 let agreed = self.reapable_keys(cx, &keys, result);
                 let (me, fence) = (cx.me(), cx.env.cluster.fence);
-                if self.reaper.required_fence(op).is_some_and(|asked| self.gossip.saved_fence() >= asked) {
+                if self.reaper.required_fence(op).is_some_and(|asked| self.gossip.agree_to_fence(asked)) {
                     let highest = self.reaper.on_agree(cx, me, op, &agreed, fence);
                     self.raise_reaping_fence(cx, highest);
                 }

@@ -15,6 +15,9 @@
 //! agree, so no tombstones are reaped while a member is down. Time only decides when the first home tries
 //! ([`Config::reap_after`](crate::Config)), and never whether it is safe.
 //!
+//! Before a tombstone goes, the cluster's state records the fence of its second round. Nodes recognise old copies of
+//! their disks by it.
+//!
 //! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped
 //! again.
 
@@ -47,6 +50,8 @@ const CANDIDATES_MAX: usize = 16_384;
 /// The maximum number of attempts at the second round. The first attempt can fail, because a member that learns of
 /// the new fence only then must save it to disk before it may agree.
 const SECOND_ROUNDS_MAX: u8 = 4;
+/// The maximum number of batches that wait until the cluster's state is saved. Further ones are reaped again later.
+const WAITING_DROPS_MAX: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Reaper {
@@ -61,6 +66,10 @@ pub(crate) struct Reaper {
     /// further round follows at once. All members must save each new fence, and then refuse the writes that are still
     /// in flight.
     fence_to_exceed: Option<u64>,
+    /// The tombstones that all members have agreed on twice, for each home that has to delete them.
+    drops: Vec<(NodeId, Vec<(Key, Digest)>)>,
+    /// The fence of the last second round, until the cluster's state records it.
+    fence_to_announce: Option<u64>,
     /// The number of tombstones that this node has deleted since its start.
     pub reaped: u64,
 }
@@ -251,7 +260,9 @@ impl Reaper {
         }
         let mut drops: BTreeMap<NodeId, Vec<(Key, Digest)>> = BTreeMap::new();
         for (key, held) in round.keys {
-            let Some(candidate) = self.candidates.get_mut(&key) else { continue };
+            // A scan may have found a newer tombstone since the round began. Nobody has agreed on that one.
+            let candidate = self.candidates.get_mut(&key).filter(|candidate| candidate.digest == held);
+            let Some(candidate) = candidate else { continue };
             if candidate.fence.is_none() {
                 candidate.fence = Some(round.highest_fence + 1);
                 candidate.due = cx.time() + reap_after;
@@ -263,15 +274,39 @@ impl Reaper {
                 drops.entry(*home).or_default().push((key.clone(), held));
             }
         }
-        for (home, keys) in drops {
+        // These planted bugs skip members, whose disks would then count as old copies.
+        if !drops.is_empty() && !cx.has(Flaw::ReapWithHomeDown) && !cx.has(Flaw::ReapOnQuorum) {
+            self.fence_to_announce = Some(round.fence);
+        }
+        drops.into_iter().for_each(|(home, keys)| self.queue_drop(home, keys));
+        self.proceed(cx);
+        self.take_fence_to_exceed()
+    }
+
+    pub fn queue_drop(&mut self, home: NodeId, keys: Vec<(Key, Digest)>) {
+        if self.drops.len() < WAITING_DROPS_MAX {
+            self.drops.push((home, keys));
+        }
+    }
+
+    pub fn has_drops(&self) -> bool {
+        !self.drops.is_empty()
+    }
+
+    /// Returns the fence of a second round that has just ended, and the homes of its tombstones.
+    pub fn take_announcement(&mut self) -> Option<(u64, BTreeSet<NodeId>)> {
+        Some((self.fence_to_announce.take()?, self.drops.iter().map(|(home, _)| *home).collect()))
+    }
+
+    /// Lets the homes delete the tombstones. Call this once the fence of their round is on the disk.
+    pub fn release_drops(&mut self, cx: &mut Cx) {
+        for (home, keys) in core::mem::take(&mut self.drops) {
             if home == cx.me() {
                 Self::drop_tombstones(cx, keys);
             } else {
                 cx.send(home, Message::Reap(ReapMessage::Drop { keys }));
             }
         }
-        self.proceed(cx);
-        self.take_fence_to_exceed()
     }
 
     fn take_fence_to_exceed(&mut self) -> Option<u64> {
@@ -296,7 +331,7 @@ impl Reaper {
     }
 
     /// Deletes tombstones from this node's disk, each only if it is still the whole state of its key.
-    pub fn drop_tombstones(cx: &mut Cx, keys: Vec<(Key, Digest)>) {
+    fn drop_tombstones(cx: &mut Cx, keys: Vec<(Key, Digest)>) {
         for (key, held) in keys.into_iter().take(REAP_BATCH_MAX) {
             if cx.storage_has_room() {
                 cx.apply(key, Update::Drop { held }, Waiter::ReapDrop);

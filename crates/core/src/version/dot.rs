@@ -2,9 +2,8 @@ use core::fmt;
 
 use crate::id::{NodeId, StoreId};
 
-/// Identifies one count of writes. A store uses an actor for one key only, during one boot or over several boots with
-/// clean stops between them. If the store forgets the key, the next write gets a new actor. An old count is therefore
-/// never continued by mistake.
+/// Identifies one count of writes. A store uses an actor for one key only, and during one boot. If the store forgets the
+/// key, the next write gets a new actor. An old count is therefore never continued by mistake.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Actor {
     pub node: NodeId,

@@ -29,7 +29,8 @@ pub enum Value {
     DataType(Arc<DataType>),
 }
 
-/// The result of one write. A version never changes, and its dot identifies it.
+/// The result of one write. Its dot identifies it. A version never changes, except that its past grows by the versions
+/// that lose against it by their times.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     pub dot: Dot,
@@ -56,8 +57,8 @@ pub enum Policy {
     /// A planted bug ([`Flaw::TieByArrival`](crate::flaw::Flaw)): last-write-wins, but if times are equal, keep the
     /// version that arrived first.
     LastWriteWinsFirstOfEquals,
-    /// Riak's `allow_mult = false`: keep every concurrent version, so that no merge loses one, but show only the one
-    /// with the latest time, and if times are equal, the one with the higher dot.
+    /// Riak's `allow_mult = false`: keep every concurrent version, but show only the one with the latest time, and if
+    /// times are equal, the one with the higher dot. If that is a tombstone, a store drops the others.
     ///
     /// A write replaces all versions that its coordinator stores, as if the client had read them. There is one
     /// exception: a forwarded write replaces only the versions in its context if a stored version is as late as the
@@ -233,12 +234,20 @@ impl Siblings {
         if added == 0 && kept == self.0.len() {
             return self.clone();
         }
+        // Two versions can replace each other if one has won by its time against a context that had no time.
+        if kept + added == 0 {
+            return self.merge_last_write_wins(other);
+        }
         let is_theirs = |ours: &Version| other.by_dot(ours.dot) == Some(ours);
         if kept + added == other.0.len() && (kept == 0 || self.0.iter().filter(is_kept).all(is_theirs)) {
             return other.clone();
         }
         let mut merged = Vec::with_capacity(kept + added);
         merged.extend(self.0.iter().filter(is_kept).cloned());
+        for ours in &mut merged {
+            // Their copy may have won against versions that ours has not met.
+            other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
+        }
         merged.extend(other.0.iter().filter(is_added).cloned());
         merged.sort_by_key(|version| version.dot);
         Self(Arc::from(merged))
@@ -249,7 +258,35 @@ impl Siblings {
     }
 
     fn merge_last_write_wins(&self, other: &Self) -> Self {
-        Self::latest_of(self.versions().iter().chain(other.versions()))
+        Self::replaced_by_latest(&self.versions().iter().chain(other.versions()))
+    }
+
+    /// Returns this state as a store keeps it. If the bucket shows one value, and that is a tombstone, the values behind
+    /// it go. Otherwise they would stay for ever, because no client writes a key again that it has deleted.
+    #[must_use]
+    pub(crate) fn without_values_behind_tombstone(self, policy: Policy) -> Self {
+        let is_one_of_several = policy == Policy::OneValue && self.0.len() > 1;
+        if is_one_of_several && self.is_found() && !self.visible(policy).is_found() {
+            return Self::replaced_by_latest(&self.0.iter());
+        }
+        self
+    }
+
+    /// Keeps only the latest of `versions`, and adds the others to its past. So they do not return from a node that was
+    /// away, even if the bucket keeps siblings by then.
+    fn replaced_by_latest<'a>(versions: &(impl Iterator<Item = &'a Version> + Clone)) -> Self {
+        let Some(latest) = versions.clone().max_by_key(|version| (version.written_at, version.dot)) else {
+            return Self::default();
+        };
+        let known = versions.clone().flat_map(|version| version.past.entries().iter().chain([&version.dot]));
+        // A past can only contain the earlier dots of its own actor.
+        let before_latest = |dot: &Dot| match dot.actor == latest.dot.actor {
+            true => Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot },
+            false => *dot,
+        };
+        let mut winner = latest.clone();
+        known.map(before_latest).filter(|dot| dot.counter > 0).for_each(|dot| winner.past.insert(dot));
+        Self(Arc::new([winner]))
     }
 
     pub(crate) fn latest_time(&self) -> Option<WallTime> {

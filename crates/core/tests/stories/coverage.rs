@@ -327,7 +327,7 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     let mut cluster = TestCluster::new(5);
     let partitions: Vec<Partition> = (0..65).map(Partition).collect();
     let query = Query::Buckets { bucket_type: "default".into() };
-    let scan = Box::new(Scan { query, partitions: partitions.into(), after: None, limit: 10 });
+    let scan = Box::new(Scan::new(query, partitions.into(), None, 10));
     cluster.deliver(2, 1, Message::Coverage(CoverageMessage::Ask { op: OpId(1), n: 3, scan }));
     let line = cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("it refuses");
     assert!(line.contains("Partition(64)"), "of a ring of 64: {line}");

@@ -112,7 +112,7 @@ impl InMemoryNode {
         }
         let Listing { query, after, limit, .. } = listing;
         let partitions: Vec<Partition> = (0..8).map(Partition).collect();
-        let scan = Scan { query, partitions: partitions.into(), after, limit: limit.unwrap_or(u32::MAX) };
+        let scan = Scan::new(query, partitions.into(), after, limit.unwrap_or(u32::MAX));
         Ok(scan.of(self.keys.iter(), 8, index::entries).entries)
     }
 

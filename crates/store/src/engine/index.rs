@@ -1,7 +1,8 @@
 //! Maintains the index of the keys in each bucket, and of the index entries of their values.
 //!
 //! An [`Indexer`], which is a pure function of the client API, determines the entries of a value. Each key also has an
-//! entry for itself.
+//! entry for itself. An entry is marked as [`HIDDEN`] if the latest version of its key does not have it. So the index
+//! stays valid when a bucket changes between showing all versions and showing one.
 //!
 //! A marker contains the format of the index, the version of the indexer, and the number of commits after which the
 //! index was last exact. When the directory is opened, the marker reveals three cases: there is no index, another
@@ -11,7 +12,7 @@
 //! A new index has no entries of damaged records. Such a record is indexed as soon as it is rebuilt. Entries that an
 //! existing index still has for it are removed then.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ use cartwheel_core::coverage::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query,
 use cartwheel_core::membership::Bucket;
 use cartwheel_core::replica::Record;
 use cartwheel_core::storage::StorageError;
+use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 
 use super::{Engine, RecordChange, decode_stored, index_hints};
@@ -29,7 +31,10 @@ use crate::error::OpenError;
 /// The name of the marker in `meta`.
 pub const MARKER: &str = "index";
 
-const FORMAT: u8 = 1;
+const FORMAT: u8 = 2;
+
+/// The value of an entry that only counts in buckets that show all versions. Other entries have an empty value.
+const HIDDEN: &[u8] = &[1];
 
 /// The maximum number of entries that are scanned for a page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
@@ -54,12 +59,26 @@ impl Indexing {
         [&[FORMAT][..], &self.version.to_be_bytes(), &commits.to_be_bytes()].concat()
     }
 
+    /// Returns the index entries of `key` as disk keys with their values.
+    fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, &'static [u8]> {
+        let Some(Record { siblings, .. }) = record else { return BTreeMap::new() };
+        let has_several = siblings.versions().len() > 1;
+        let of_latest = has_several.then(|| self.disk_keys(key, &siblings.visible(Policy::OneValue)));
+        let with_value = |entry: Bytes| {
+            let is_hidden = of_latest.as_ref().is_some_and(|of_latest| !of_latest.contains(&entry));
+            (entry, if is_hidden { HIDDEN } else { &[] })
+        };
+        self.disk_keys(key, siblings).into_iter().map(with_value).collect()
+    }
+
     /// Returns the disk keys of all index entries of `key`. Entries that are too long for a disk key are logged and
     /// left out. Client APIs refuse such entries.
-    fn entries(self, key: &Key, record: Option<&Record>) -> BTreeSet<Bytes> {
-        let Some(record) = record.filter(|record| record.siblings.is_found()) else { return BTreeSet::new() };
+    fn disk_keys(self, key: &Key, siblings: &Siblings) -> BTreeSet<Bytes> {
+        if !siblings.is_found() {
+            return BTreeSet::new();
+        }
         let mut entries: BTreeSet<Bytes> = [encode_index_key(key, b"", b"")].into();
-        for (field, term) in index_entries(&record.siblings, self.indexer) {
+        for (field, term) in index_entries(siblings, self.indexer) {
             if field.is_empty() || !index_key_fits(key, &field, &term) {
                 tracing::error!(%key, bytes = term.len(), "left out an index entry that is too long");
                 continue;
@@ -81,8 +100,12 @@ impl Engine {
             return;
         }
         let [before, now] = [before, now].map(|record| self.indexing.entries(key, record.as_ref()));
-        before.difference(&now).for_each(|entry| batch.remove(Keyspace::Index, entry.clone()));
-        now.difference(&before).for_each(|entry| batch.insert(Keyspace::Index, entry.clone(), []));
+        for entry in before.keys().filter(|entry| !now.contains_key(*entry)) {
+            batch.remove(Keyspace::Index, entry.clone());
+        }
+        for (entry, value) in now.into_iter().filter(|(entry, value)| before.get(entry) != Some(value)) {
+            batch.insert(Keyspace::Index, entry, value);
+        }
     }
 
     /// Removes the index entries of a damaged record. Only the index still knows them, so this reads all entries of the
@@ -119,7 +142,7 @@ impl Engine {
             let entries = self.indexing.entries(&key, Some(&record));
             keys += u64::from(!entries.is_empty());
             writer.add(|batch| {
-                entries.into_iter().for_each(|entry| batch.insert(Keyspace::Index, entry, []));
+                entries.into_iter().for_each(|(entry, value)| batch.insert(Keyspace::Index, entry, value));
             })?;
         }
         writer.add(|batch| batch.insert(Keyspace::Meta, MARKER, self.indexing.marker(self.commits())))?;
@@ -181,7 +204,7 @@ impl Engine {
         let from = after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded);
         let mut page = PageBuilder::new(scan);
         for found in snapshot.range(Keyspace::Index, (from, Bound::Unbounded)) {
-            let (found, _) = found.map_err(|error| self.read_failed(&error))?;
+            let (found, value) = found.map_err(|error| self.read_failed(&error))?;
             if !found.starts_with(&prefix) {
                 break;
             }
@@ -193,7 +216,7 @@ impl Engine {
             if page.is_full() {
                 return Ok(page.page);
             }
-            page.add(1, entry, self.is_covered(scan, &key));
+            page.add(1, entry, self.is_covered(scan, &key, &value));
         }
         Ok(page.finish())
     }
@@ -235,16 +258,20 @@ impl Engine {
     ) -> Result<(usize, bool), StorageError> {
         let (keys, mut scanned) = (index_prefix(&[key.bucket_type(), key.bucket(), b""]), 0);
         for found in snapshot.prefix(Keyspace::Index, &keys) {
-            let (found, _) = found.map_err(|error| self.read_failed(&error))?;
+            let (found, value) = found.map_err(|error| self.read_failed(&error))?;
             scanned += 1;
-            if decode_index_entry(&found).is_some_and(|(key, _)| self.is_covered(scan, &key)) {
+            if decode_index_entry(&found).is_some_and(|(key, _)| self.is_covered(scan, &key, &value)) {
                 return Ok((scanned, true));
             }
         }
         Ok((scanned, false))
     }
 
-    fn is_covered(&self, scan: &Scan, key: &Key) -> bool {
+    /// Checks whether an index entry of `key` with this `value` belongs to the result.
+    fn is_covered(&self, scan: &Scan, key: &Key, value: &[u8]) -> bool {
+        if value == HIDDEN && scan.one_value.contains(key.bucket()) {
+            return false;
+        }
         let partitions = self.trees.get().map_or(0, |trees| trees.partitions);
         partitions > 0 && scan.covers(key.token().partition(partitions))
     }

@@ -124,7 +124,7 @@ fn count_missing(store: &TestStore, held: &BTreeMap<Key, Siblings>) -> Result<us
         span: Span { from: Bytes::new(), to: None },
     };
     let partitions = (0..PARTITIONS).map(Partition).collect();
-    let scan = Box::new(Scan { query, partitions, after: None, limit: 1_000 });
+    let scan = Box::new(Scan::new(query, partitions, None, 1_000));
     let StorageCompletion::Found { result: listed, .. } = submit_one(store, StorageOp::Scan { scan }) else {
         return Err(StorageError::Failed);
     };

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{Entry, EntryPage, Query, Scan, Span};
+use cartwheel_core::coverage::{Entry, EntryPage, OneValueBuckets, Query, Scan, Span};
 use cartwheel_core::membership::Bucket;
 use cartwheel_core::replica::Update;
 use cartwheel_core::ring::Partition;
@@ -80,7 +80,7 @@ fn read_page(store: &TestStore, scan: Scan) -> EntryPage {
 fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], limit: u32) -> Vec<Entry> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let scan = Scan { query: query.clone(), partitions: partitions.into(), after, limit };
+        let scan = scan(query, partitions, after, limit);
         let EntryPage { entries, next } = read_page(store, scan);
         assert!(entries.len() <= limit as usize);
         all.extend(entries);
@@ -91,8 +91,14 @@ fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], li
     }
 }
 
+/// Of the buckets, only `b` shows a single value.
+fn scan(query: &Query, partitions: &[Partition], after: Option<Entry>, limit: u32) -> Scan {
+    let one_value = OneValueBuckets { are_all_others: false, names: vec![b"b".to_vec()] };
+    Scan { query: query.clone(), partitions: partitions.into(), after, limit, one_value }
+}
+
 fn expected(records: &BTreeMap<Key, Siblings>, query: &Query, partitions: &[Partition]) -> Vec<Entry> {
-    let scan = Scan { query: query.clone(), partitions: partitions.into(), after: None, limit: 1_000 };
+    let scan = scan(query, partitions, None, 1_000);
     let found = scan.of(records.iter(), PARTITIONS, index_entries);
     assert_eq!(found.next, None, "few enough");
     found.entries
@@ -122,6 +128,7 @@ fn apply_changes(store: &TestStore, records: &mut BTreeMap<Key, Siblings>, from:
         let update = match random / 64 % 6 {
             0 => delete(step, &held, None),
             1 => Update::Drop { held: held.digest() },
+            3 => delete(step, &Siblings::default(), None),
             2 => put_with_hint(step, "f=1 g=1", Some(cartwheel_core::id::NodeId(9))),
             _ => put(step, &format!("f={} f={} g=2 plain", random % 3, random / 7 % 30)),
         };

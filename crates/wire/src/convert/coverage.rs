@@ -20,7 +20,7 @@ convert! {
         [op, n: "coverage.n"] {CoverageMessage::Ask { op, n, scan }}
             = {Coverage { op, body: Some(Body::Ask(schema::ScanRequest { n, query, partitions, after, limit })) }}
             encode {
-                let Scan { query, partitions, after, limit } = &**scan;
+                let Scan { query, partitions, after, limit, one_value: _ } = &**scan;
                 let (query, after, limit) = (query.to_wire(), after.to_wire(), *limit);
                 let partitions = Some(encode_partitions(partitions));
             }
@@ -28,7 +28,7 @@ convert! {
                 let query = Wire::from_wire(query, "coverage.query")?;
                 let partitions = decode_partitions(&partitions.unwrap_or_default())?.into();
                 let after = Wire::from_wire(after, "coverage.after")?;
-                let scan = Box::new(Scan { query, partitions, after, limit });
+                let scan = Box::new(Scan::new(query, partitions, after, limit));
             }
         [op, page] {CoverageMessage::Answer { op, result: Ok(page) }}
             = {Coverage { op, body: Some(Body::Found(page)) }}

@@ -435,12 +435,7 @@ fn coverage(g: &mut Gen) -> CoverageMessage {
     let op = OpId(any(g));
     let result = match below(g, 6) {
         0..2 => {
-            let scan = Scan {
-                query: query(g),
-                partitions: partitions(g).into(),
-                after: option(g, entry),
-                limit: any(g),
-            };
+            let scan = Scan::new(query(g), partitions(g).into(), option(g, entry), any(g));
             return CoverageMessage::Ask { op, n: any(g), scan: Box::new(scan) };
         }
         2 => Err(CoverageRefusal::NotHere(partitions(g))),

@@ -239,7 +239,7 @@ fn coverage_messages() {
     let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b".to_vec() };
     let query = Query::Index { bucket, field: Bytes::from_static(b"n_int"), span };
     let partitions: Vec<Partition> = [0, 1, 300].map(Partition).to_vec();
-    let scan = Scan { query, partitions: partitions.clone().into(), after: Some(entry()), limit: 10 };
+    let scan = Scan::new(query, partitions.clone().into(), Some(entry()), 10);
     assert_message(
         Message::Coverage(CoverageMessage::Ask { op, n: 3, scan: Box::new(scan) }),
         "4238090500000000000000122d080312171a150a0c0a01741201621a013122013912056e5f696e741a060a040000aa0222060a013712016b280a",

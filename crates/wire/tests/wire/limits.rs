@@ -164,7 +164,7 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
         let partitions =
             (0..count).map(|at| Partition(u32::try_from(at).expect("small"))).collect::<Vec<_>>();
         let query = Query::Buckets { bucket_type: "default".into() };
-        let scan = Box::new(Scan { query, partitions: partitions.into(), after: None, limit: 1 });
+        let scan = Box::new(Scan::new(query, partitions.into(), None, 1));
         Message::Coverage(CoverageMessage::Ask { op: OpId(1), n: 3, scan })
     };
     let all = ask(PARTITIONS_MAX);

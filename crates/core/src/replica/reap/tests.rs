@@ -194,6 +194,9 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     let second = take_question(&mut node).expect("they are due again");
     assert_eq!((&second.keys, second.fence), (&digests, 7));
     assert_eq!(agree(&mut node, &mut reaper, &all_members(), &second, &keys), None);
+    assert_eq!(node.take_sent(), [], "the cluster's state must record the reaping first");
+    assert_eq!(reaper.take_announcement(), Some((7, [1, 2, 3].map(NodeId).into())));
+    node.run(|cx| reaper.release_drops(cx));
     let drop = |to: u64| (NodeId(to), Message::Reap(ReapMessage::Drop { keys: digests.clone() }));
     assert_eq!(node.take_sent(), [drop(2), drop(3)]);
     let held = |(key, held): (Key, Digest)| (key, Update::Drop { held });
@@ -208,6 +211,28 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
     assert!(take_question(&mut node).is_none(), "they are done");
+}
+
+/// The key is written and deleted again while the members are asked about its first tombstone.
+#[test]
+fn a_newer_tombstone_does_not_inherit_the_round_of_an_older_one() {
+    let mut node = TestNode::new();
+    let mut reaper = Reaper::default();
+    let older = tombstones(&node, 1);
+    let newer = [(older[0].0.clone(), state(99, Value::Tombstone))];
+    receive_tombstones(&mut node, &mut reaper, &older);
+    node.advance(REAP_AFTER);
+    receive_tombstones(&mut node, &mut reaper, &older);
+    let first = take_question(&mut node).expect("it is due");
+    receive_tombstones(&mut node, &mut reaper, &newer);
+    agree(&mut node, &mut reaper, &all_members(), &first, &keys(&older));
+
+    node.advance(REAP_AFTER);
+    receive_tombstones(&mut node, &mut reaper, &newer);
+    let next = take_question(&mut node).expect("the newer one is due");
+    assert_eq!((&next.keys, next.fence), (&digests(&newer), 0), "this is its first round");
+    agree(&mut node, &mut reaper, &all_members(), &next, &keys(&newer));
+    assert!(!reaper.has_drops());
 }
 
 #[test]

@@ -45,7 +45,7 @@ impl Record {
         };
         self.last_dot = Some(dot);
         let version = Version { dot, past, request: write.request, written_at, value };
-        self.siblings = self.siblings.with(version, policy);
+        self.siblings = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
         Ok(dot)
     }
 

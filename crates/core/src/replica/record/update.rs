@@ -23,8 +23,8 @@ pub enum Update {
         made: Option<Dot>,
         /// The actor for the dot if the record has no actor that may continue its count.
         mint: Actor,
-        /// The first boot of this store since which all stops were clean. Actors from earlier boots must not
-        /// continue: after an unclean stop, dots can be missing here that peers have already received.
+        /// The first boot of this store whose actors may continue. Dots of earlier actors can be missing here although
+        /// peers or clients know them: after an unclean stop, or on a copy of the disk.
         continuous_since: u64,
         past_entries_max: u32,
         /// The home that this node replaces as a fallback, if any. The record gets a hint for it.
@@ -135,7 +135,8 @@ impl Update {
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Merge { siblings, owed: hint_home, policy } => {
-                record.siblings = record.siblings.merge(siblings, *policy);
+                record.siblings =
+                    record.siblings.merge(siblings, *policy).without_values_behind_tombstone(*policy);
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Owe { home } if stored.is_some() => homes_added = record.add_hints([*home]),
@@ -158,7 +159,8 @@ impl Update {
                 return Err(UpdateError::NotFound);
             }
             Self::Salvage { siblings, policy } => {
-                record.siblings = record.siblings.merge(siblings, *policy);
+                record.siblings =
+                    record.siblings.merge(siblings, *policy).without_values_behind_tombstone(*policy);
                 is_kept = record != Record::default();
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {

@@ -1,0 +1,42 @@
+use alloc::vec::Vec;
+
+use super::Query;
+use crate::membership::{Bucket, Cluster, EffectiveProps};
+use crate::version::Policy;
+
+/// The buckets of a type in which a get returns only the latest version of a key. A listing must find what a get finds,
+/// so the other versions do not count there.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct OneValueBuckets {
+    /// This is true if they are all buckets except those in `names`, and false if they are those in `names`.
+    pub are_all_others: bool,
+    /// The names are sorted.
+    pub names: Vec<Vec<u8>>,
+}
+
+impl OneValueBuckets {
+    pub const ALL: Self = Self { are_all_others: true, names: Vec::new() };
+    pub const NONE: Self = Self { are_all_others: false, names: Vec::new() };
+
+    /// The result is valid for the buckets that `query` looks at. `defaults` are the settings of the node.
+    pub(crate) fn of(query: &Query, cluster: &Cluster, defaults: &EffectiveProps) -> Self {
+        let is_one =
+            |bucket: &Bucket| cluster.effective_props_of(bucket, defaults).policy != Policy::KeepSiblings;
+        match query {
+            Query::Keys { bucket, .. } | Query::Index { bucket, .. } if is_one(bucket) => Self::ALL,
+            Query::Keys { .. } | Query::Index { .. } => Self::NONE,
+            Query::Buckets { bucket_type } => {
+                let are_all_others =
+                    cluster.effective_props_of_type(bucket_type, defaults).policy != Policy::KeepSiblings;
+                let differs =
+                    |it: &&Bucket| it.bucket_type == bucket_type[..] && is_one(it) != are_all_others;
+                let names = cluster.props.keys().filter(differs).map(|bucket| bucket.name.clone()).collect();
+                Self { are_all_others, names }
+            }
+        }
+    }
+
+    pub fn contains(&self, bucket: &[u8]) -> bool {
+        self.names.binary_search_by(|name| name[..].cmp(bucket)).is_ok() != self.are_all_others
+    }
+}

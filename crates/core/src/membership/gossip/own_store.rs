@@ -1,0 +1,231 @@
+//! Compares what peers know of this node with its disk, and acts on the decisions of
+//! [`StartupCheck`](crate::membership::startup::StartupCheck).
+
+use super::Gossip;
+use crate::boundary::Event;
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::NodeId;
+use crate::membership::startup::{RemainingData, StartupState, has_remaining_data};
+use crate::membership::{BootConflict, Cluster};
+use crate::ring::RingVersion;
+
+impl Gossip {
+    /// Starts to yield if `theirs` shows that the disk is an old copy, or holds the rest of a damaged store.
+    pub(super) fn check_own_store(&mut self, cx: &mut Cx, theirs: &Cluster) {
+        if let Some(seen) = self.newer_boot(cx, theirs) {
+            if self.is_established(cx) || self.keeps_old_data() {
+                self.keep_boot_valid(cx, theirs);
+            } else {
+                self.start_yielding(cx, seen);
+            }
+        }
+        if !self.keeps_old_data() && self.has_forgotten_its_consent(cx, theirs) {
+            self.start_yielding(cx, cx.env.boot.number);
+        }
+        if self.startup.remaining_data == RemainingData::Unknown
+            && has_remaining_data(cx.env)
+            && Self::has_lost_disk(cx, theirs)
+        {
+            self.startup.remaining_data = RemainingData::Untrusted { since: cx.time() };
+            self.start_yielding(cx, cx.env.boot.number);
+        }
+    }
+
+    /// Checks whether the cluster has relied on something that this node had saved, and that its disk lacks: a ring, or
+    /// the fence of a reaping. A node that was joining when it saved its state may not have been asked for the fence.
+    fn has_forgotten_its_consent(&self, cx: &Cx, theirs: &Cluster) -> bool {
+        let (Some(saved), Some(own)) = (&cx.env.boot.cluster, theirs.members.get(&cx.me())) else {
+            return false;
+        };
+        let was_asked = saved.is_active(cx.me()) && saved.ring.phase().is_none();
+        let has_missed_reaping = was_asked && theirs.reaping_fence() > self.agreed_fence.max(saved.fence);
+        let is_noticed = !cx.has(Flaw::ReapingForgottenByRestart) && !cx.has(Flaw::CopyTakenForLatest);
+        is_noticed && own.status.is_active() && (has_missed_reaping || own.progress.seen > self.saved.ring)
+    }
+
+    /// Checks whether `theirs` shows that this node has to fetch all its partitions, although it keeps its data. It has
+    /// had another store, or the ring has taken steps without it, as after a restore from backups of different times.
+    pub(super) fn lacks_data(cx: &Cx, theirs: &Cluster) -> bool {
+        let Some(_) = cx.env.boot.cluster else { return Self::has_lost_disk(cx, theirs) };
+        let (me, own) = (cx.me(), &cx.env.cluster);
+        let has_missed_steps =
+            own.is_active(me) && theirs.ring.epoch().0 > own.ring.epoch().0.saturating_add(1);
+        theirs.is_active(me) && (has_missed_steps || Self::last_boot_of_unknown_store(cx, theirs).is_some())
+    }
+
+    pub(super) fn keeps_old_data(&self) -> bool {
+        self.startup.remaining_data == RemainingData::Used
+    }
+
+    /// Lets this node go on with its data if the other members cannot do without it. It has no vote on what it lacks
+    /// until it has fetched that.
+    pub(super) fn keep_data_if_needed(&mut self, cx: &mut Cx) {
+        if self.startup.decide_to_keep_data(cx.env, cx.time()) {
+            cx.event(Event::OldDataKept);
+            cx.env.needs_recovery = true;
+            self.set_lost(cx, true);
+        }
+    }
+
+    /// Checks whether this node may show its data to `peer`, and take over its fence. A node that has started beside
+    /// silent members may be an old copy, so it first compares states with each that turns up.
+    pub fn has_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
+        let has_compared = self.is_known_to_majority
+            || cx.env.boot.cluster.is_none()
+            || self.startup.compared_with.contains(&peer);
+        if !has_compared && self.is_ready() && self.peers_to_greet.insert(peer) {
+            self.gossip_soon(cx);
+        }
+        has_compared
+    }
+
+    /// Handles a rejection by `from`, which listens to another boot of this node. A node that already takes part
+    /// continues, unless the other boot certainly runs and has the lower random ID. In that case, this node yields.
+    pub(super) fn on_occupied(
+        &mut self,
+        cx: &mut Cx,
+        from: NodeId,
+        BootConflict { by, is_proven }: BootConflict,
+    ) {
+        self.startup.note_rejection(cx.time(), from);
+        if self.is_ready() && is_proven && by.life < cx.env.boot.life() {
+            self.start_yielding(cx, cx.env.boot.number);
+        }
+    }
+
+    /// Starts to yield, because this node must not rely on its data: the disk is an old copy, another boot has
+    /// precedence, or the store was damaged. `seen` is the number of the boot that peers have seen, or the number of this
+    /// boot if that one is not known.
+    pub(super) fn start_yielding(&mut self, cx: &mut Cx, seen: u64) {
+        if self.startup_state() != StartupState::Yielding {
+            self.startup.start_yielding(seen);
+            self.is_known_to_majority = false;
+            self.send_digest_to_all(cx);
+            cx.event(Event::OldCopy { seen, number: cx.env.boot.number });
+        }
+    }
+
+    pub(super) fn start_over_when_safe(&mut self, cx: &mut Cx) {
+        if self.startup.may_put_data_aside(cx.env, cx.time()) {
+            cx.start_over(self.startup.seen_boot);
+        }
+    }
+
+    /// Checks whether this node has to adopt the cluster of `theirs`, although its own state says otherwise. `ready`
+    /// tells whether that peer takes part.
+    ///
+    /// A founder that starts on an empty disk assumes the first ring that its own release would create from its list of
+    /// members. If an earlier release has founded the cluster, that ring was a different one. The same is true if the
+    /// list contains nodes that are only to join a running cluster. This node may be one of them.
+    pub(super) fn has_assumed_wrong_founding(&self, cx: &Cx, theirs: &Cluster, ready: bool) -> bool {
+        let is_waiting = self.startup_state() == StartupState::Waiting;
+        cx.env.boot.cluster.is_none()
+            && cx.env.cluster.has_same_settings(theirs)
+            && ((is_waiting && ready) || (theirs.is_active(cx.me()) && Self::has_lost_disk(cx, theirs)))
+    }
+
+    /// Returns the boot of this store that peers have seen, if this disk is an old copy. It is one if peers know a
+    /// later boot, another boot with the same number, or another store that this node has run on since.
+    fn newer_boot(&self, cx: &Cx, theirs: &Cluster) -> Option<u64> {
+        let seen = theirs.members.get(&cx.me())?.boots.get(&cx.env.boot.store)?;
+        let has_moved_on = cx.env.boot.cluster.is_some()
+            && Self::last_boot_of_unknown_store(cx, theirs).is_some_and(|boot| boot > 0);
+        (has_moved_on || seen.outdates(&self.boot)).then_some(seen.number)
+    }
+
+    /// Checks whether the other members rely on this boot. It does not give way to a copy that was started later.
+    fn is_established(&self, cx: &Cx) -> bool {
+        self.is_ready() && cx.env.is_confirmed()
+    }
+
+    /// Keeps this boot valid after a copy of its disk was started elsewhere. The members then know a later boot of this
+    /// store. This boot takes the same number, and adds its own random ID.
+    fn keep_boot_valid(&mut self, cx: &mut Cx, theirs: &Cluster) {
+        let (me, store) = (cx.me(), cx.env.boot.store);
+        let Some(seen) = theirs.members.get(&me).and_then(|member| member.boots.get(&store)) else { return };
+        if seen.number < self.boot.number {
+            return;
+        }
+        self.boot.number = seen.number;
+        self.boot.lives.extend(&seen.lives);
+        let boot = self.boot.clone();
+        self.change(cx, |cluster| {
+            cluster.members.update(me, |member| member.boots.entry(store).or_default().merge(&boot));
+        });
+    }
+
+    /// Checks whether this node has lost its disk: it has started on a new one, and peers know another store of this
+    /// node. A node usually learns this before it takes part. The exception is the first second of a new cluster, when
+    /// its founders may not know each other's stores yet.
+    ///
+    /// Peers that an earlier release has restored know no stores. But a member has had one if it finds a cluster whose
+    /// identity was settled without it.
+    fn has_lost_disk(cx: &Cx, theirs: &Cluster) -> bool {
+        let (me, own) = (cx.me(), &cx.env.cluster);
+        let has_reported = own.members.get(&me).is_some_and(|own| own.progress.seen > RingVersion::default());
+        let has_missed_founding =
+            theirs.is_active(me) && theirs.id().is_some() && own.id().is_none() && !has_reported;
+        let other_store = Self::last_boot_of_unknown_store(cx, theirs);
+        if cx.has(Flaw::EmptyStoreTakenForFirst) {
+            return cx.env.boot.cluster.is_none() && other_store > Some(0);
+        }
+        cx.env.boot.cluster.is_none() && (other_store.is_some() || has_missed_founding)
+    }
+
+    /// Returns the highest boot number among the stores of this node that `theirs` contains, and this node does not know.
+    fn last_boot_of_unknown_store(cx: &Cx, theirs: &Cluster) -> Option<u64> {
+        let own = cx.env.cluster.members.get(&cx.me());
+        let stores = theirs.members.get(&cx.me())?.boots.iter();
+        let unknown = stores.filter(|(store, _)| {
+            **store != cx.env.boot.store && own.is_none_or(|member| !member.boots.contains_key(store))
+        });
+        unknown.map(|(_, boot)| boot.number).max()
+    }
+
+    /// Notes that the state `theirs` of `from` has passed the checks, and whether it contains this boot. `None`: both
+    /// have the same state.
+    pub(super) fn note_compared(&mut self, cx: &mut Cx, from: NodeId, theirs: Option<&Cluster>) {
+        if self.startup_state() == StartupState::Yielding {
+            return;
+        }
+        self.startup.compared_with.insert(from);
+        let cluster = theirs.unwrap_or(&cx.env.cluster);
+        let known = cluster.members.get(&cx.me()).and_then(|me| me.boots.get(&cx.env.boot.store));
+        if known.is_some_and(|known| known.includes(&self.boot)) {
+            cx.env.confirmed_by.insert(from);
+            self.is_known_to_majority = self.is_known_to_majority || cx.env.is_confirmed();
+        }
+    }
+
+    /// Records whether this node has lost its disk and still lacks data. A restart must not forget this.
+    pub(super) fn set_lost(&mut self, cx: &mut Cx, is_lost: bool) {
+        let me = cx.me();
+        self.change(cx, |cluster| cluster.members.update(me, |own| own.lost.set_if_different(me, is_lost)));
+    }
+
+    /// Lets this node take part if it has heard from enough peers. `ready` is true if the peer that answered last takes
+    /// part.
+    pub(super) fn take_part_if_ready(&mut self, cx: &mut Cx, ready: bool) {
+        if self.startup_state() != StartupState::Waiting
+            || self.startup.rejecting_peer(cx.env, cx.time()).is_some()
+        {
+            return;
+        }
+        let may_begin = match cx.env.boot.cluster {
+            Some(_) => self.startup.has_heard_enough(cx.env, cx.time()),
+            None => ready || Self::is_being_founded(cx),
+        };
+        if may_begin {
+            self.take_part(cx);
+        }
+    }
+
+    /// Checks whether this node is a founder, and more than half of the founders have announced themselves.
+    fn is_being_founded(cx: &Cx) -> bool {
+        let founders = &cx.env.config.founders;
+        let is_known =
+            |node: &&NodeId| cx.env.cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
+        founders.contains(&cx.me()) && 2 * founders.iter().filter(is_known).count() > founders.len()
+    }
+}

@@ -1,0 +1,68 @@
+//! Records facts about the cluster's past that must outlive the restarts of all nodes. This module has no side effects.
+//!
+//! Each fact is an entry of the cluster's [`Metadata`](super::Metadata), so releases that do not know it still store it
+//! and pass it on. The fact is the count of the entry, of which a merge keeps the higher one.
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use super::cluster::Cluster;
+use super::props::Props;
+use super::register::Register;
+
+const REAPING_ENTRY: &[u8] = b"cluster-reaping";
+const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
+
+impl Cluster {
+    /// Returns the highest [fence](Self::fence) under which tombstones were reaped. Every member had saved this fence
+    /// before, so a disk with a lower one is an old copy.
+    pub(crate) fn reaping_fence(&self) -> u64 {
+        self.metadata.get(REAPING_ENTRY).map_or(0, |entry| entry.count)
+    }
+
+    pub(super) fn record_reaping(&mut self, fence: u64) {
+        self.record(REAPING_ENTRY, fence);
+    }
+
+    pub(super) fn forget_reapings(&mut self) {
+        self.metadata.remove(REAPING_ENTRY);
+    }
+
+    /// Records the buckets and bucket types whose first properties have another `n_val` in `other`. Call this before
+    /// the two are merged: the properties that win do not show that keys were written under those that lose.
+    pub(super) fn record_competing_homes(&mut self, other: &Self) {
+        let competes = |ours: &Register<Props>, theirs: &Register<Props>| {
+            ours.count == 1 && theirs.count == 1 && ours.value.n_val != theirs.value.n_val
+        };
+        let buckets = self.props.iter().filter_map(|(bucket, ours)| {
+            competes(ours, other.props.get(bucket)?).then(|| homes_entry(&bucket.bucket_type, &bucket.name))
+        });
+        let types = self.types.iter().filter_map(|(name, ours)| {
+            competes(&ours.props, &other.types.get(name)?.props).then(|| homes_entry(name, b""))
+        });
+        for name in buckets.chain(types).collect::<alloc::vec::Vec<_>>() {
+            self.record(&name, 1);
+        }
+    }
+
+    /// Checks whether two first settings of a bucket had different `n_val`. An empty name stands for the bucket type.
+    pub(super) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
+        self.metadata.contains_key(&homes_entry(bucket_type, bucket)[..])
+    }
+
+    fn record(&mut self, name: &[u8], count: u64) {
+        self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
+    }
+}
+
+/// The name is a hash, so that gets can look it up without an allocation. A collision only costs replies.
+fn homes_entry(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
+    let mut name = [0; 16];
+    name[..8].copy_from_slice(&HOMES_ENTRY_PREFIX);
+    name[8..].copy_from_slice(&xxh3_64_with_seed(bucket, xxh3_64(bucket_type)).to_be_bytes());
+    name
+}
+
+/// Checks whether an entry with this name is a fact of this module.
+pub(super) fn is_history(name: &[u8]) -> bool {
+    name == REAPING_ENTRY || name.starts_with(&HOMES_ENTRY_PREFIX)
+}
