@@ -210,10 +210,16 @@ impl Puts {
             self.advance(cx, op);
             return Vec::new();
         }
+        // A repeated put stays with the node that knows its dot, unless the disk of that node hangs.
+        if put.earlier_dot.is_some() && !put.is_stalled {
+            self.refuse(cx, op, ClientError::StorageFailed);
+            return Vec::new();
+        }
+        put.request.may_be_done = put.is_in_doubt();
+        let returned = put.take_callers(|caller| matches!(caller, Caller::Client(_)));
         // A peer that has forwarded the put asks the next node by itself.
-        let is_first_attempt = put.earlier_dot.is_none();
-        let returned = put.take_callers(|caller| is_first_attempt && matches!(caller, Caller::Client(_)));
-        self.refuse(cx, op, ClientError::StorageFailed);
+        put.respond(cx, &Err(ClientError::StorageFailed));
+        self.finish(cx, op);
         returned
     }
 

@@ -310,3 +310,19 @@ fn a_node_remembers_a_limited_number_of_requests_over_all_its_starts() {
     assert_eq!(both, there.merge(&here));
     assert_eq!(counts(&both), (6 * REQUESTS_MAX as i128 + 2, REQUESTS_MAX + 1));
 }
+
+#[test]
+fn an_assignment_wins_over_a_value_that_its_client_had_read_but_its_coordinator_had_not() {
+    let (mut here, mut there) = (DataType::new(Kind::Map), DataType::new(Kind::Map));
+    apply(&mut there, update("r", FieldOp::Register(name("old"))), dot(2, 1)).unwrap();
+    let assign =
+        Mutation { op: update("r", FieldOp::Register(name("new"))), context: Some(context_of(&there)) };
+    here.apply(&assign, dot(1, 1), RequestId(9)).unwrap();
+    for both in [here.merge(&there), there.merge(&here)] {
+        let FieldValue::Register(register) = &fields(&both).0.values().next().unwrap().value else {
+            panic!("a register")
+        };
+        assert!(register.0.values().eq([&name("new")]));
+        assert!(both.deferred().is_empty());
+    }
+}

@@ -142,10 +142,18 @@ pub struct TestCluster {
     pub broken: BTreeSet<u64>,
     /// Nodes whose disks never complete an update, and report no error either.
     pub hung: BTreeSet<u64>,
+    /// This is true if hung disks have not begun their updates, so that these can be cancelled.
+    pub can_cancel: bool,
+    /// Selects messages by sender, receiver and content. They wait in `delayed`.
+    pub is_delayed: fn(u64, u64, &Message) -> bool,
+    pub delayed: Vec<(u64, u64, Message)>,
+    /// The timeout of requests from now on.
+    pub timeout: Option<Duration>,
     /// The limit for hints on nodes that start from now on.
     pub hint_bytes_max: u64,
     /// The limit for siblings on nodes that start from now on.
     pub siblings_bytes_max: Option<u64>,
+    pub data_type_bytes_max: Option<u64>,
     /// The address of nodes that start from now on.
     pub address: &'static str,
     /// Nodes that start with `None` behave like earlier releases, which know no digests.
@@ -227,8 +235,13 @@ impl TestCluster {
             unsynced: BTreeMap::new(),
             broken: BTreeSet::new(),
             hung: BTreeSet::new(),
+            can_cancel: true,
+            is_delayed: |_, _, _| false,
+            delayed: Vec::new(),
+            timeout: None,
             hint_bytes_max: 1 << 30,
             siblings_bytes_max: None,
+            data_type_bytes_max: None,
             address: "",
             digest_reply_bytes_min: Some(1_000),
             silent: BTreeSet::new(),
@@ -292,6 +305,7 @@ impl TestCluster {
         let config = Config {
             hint_bytes_max: self.hint_bytes_max,
             siblings_bytes_max: self.siblings_bytes_max,
+            data_type_bytes_max: self.data_type_bytes_max,
             digest_reply_bytes_min: self.digest_reply_bytes_min,
             contact: Contact { address: self.address.into(), ..Contact::default() },
             ..Config::new(NodeId(node), self.founding_ring.clone())
@@ -421,7 +435,7 @@ impl TestCluster {
     pub fn ask_for(&mut self, node: u64, request: u128, key: Key, op: ClientOp) -> CallId {
         self.calls += 1;
         let call = CallId(self.calls);
-        let request = ClientRequest { call, request: RequestId(request), key, op, timeout: None };
+        let request = ClientRequest { call, request: RequestId(request), key, op, timeout: self.timeout };
         self.handle(node, Input::Client(request));
         self.deliver_messages();
         call
@@ -446,7 +460,7 @@ impl TestCluster {
         self.calls += 1;
         let call = CallId(self.calls);
         let request = RequestId(u128::from(self.calls));
-        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: self.timeout }));
         self.deliver_messages();
         call
     }
@@ -549,6 +563,12 @@ impl TestCluster {
         self.deliver_messages();
     }
 
+    pub fn end_delays(&mut self) {
+        self.is_delayed = |_, _, _| false;
+        self.messages.extend(self.delayed.drain(..));
+        self.deliver_messages();
+    }
+
     /// Lets time pass, and handles the timers that become due.
     pub fn advance(&mut self, time: Duration) {
         let end = self.now + time;
@@ -593,6 +613,9 @@ impl TestCluster {
                     assert!(self.replies.insert(reply.call, reply.result).is_none(), "one reply to a call");
                 }
                 Output::Send { .. } if self.silent.contains(&node) => {}
+                Output::Send { to, message } if (self.is_delayed)(node, to.0, &message) => {
+                    self.delayed.push((node, to.0, message));
+                }
                 Output::Send { to, message } => {
                     let lost = self.cut.contains(&node) || self.cut.contains(&to.0);
                     self.log.extend(describe::message(node, to.0, &message, lost));
@@ -609,6 +632,10 @@ impl TestCluster {
                         "n{node} is boot {number} of what was seen in boot {seen}: it starts over"
                     ));
                     self.lose_disk(node);
+                }
+                Output::Event(Event::StoreStalled { ticket }) if self.can_cancel => {
+                    let result = Err(StorageError::Failed);
+                    self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
                 }
                 Output::Event(event) => {
                     self.log.extend(describe::event(node, &event));

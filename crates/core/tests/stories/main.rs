@@ -2,8 +2,10 @@
 
 mod coverage;
 mod digests;
+mod forwards;
 mod lab;
 mod leaving;
+mod long_timeouts;
 mod props;
 mod puts;
 mod quorums;
@@ -144,7 +146,7 @@ fn not_found_from_an_empty_fallback_is_no_vote() {
     cluster.cut.extend([2, 3]);
     let read = cluster.get(1, Quorum::Default);
     cluster.advance(LONG);
-    let unmet = Err(ClientError::Timeout { needed: 2, got: 1 });
+    let unmet = Err(ClientError::QuorumUnmet { quorum: cartwheel_core::QuorumKind::R, needed: 2, got: 1 });
     assert_eq!(cluster.reply(read), Some(&unmet), "n4 and n5 never were homes: they know nothing");
 }
 

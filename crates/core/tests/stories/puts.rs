@@ -149,6 +149,21 @@ fn another_home_coordinates_if_the_disk_of_the_first_one_hangs() {
     assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
 }
 
+#[test]
+fn no_other_node_gets_a_put_that_the_hung_disk_may_still_apply() {
+    let mut cluster = TestCluster::new(5);
+    cluster.hung.insert(1);
+    cluster.can_cancel = false;
+    let puts = [1, 5].map(|node| cluster.put(node, "milk", Context::EMPTY));
+    cluster.advance(LONG);
+    assert!(puts.iter().all(|put| matches!(cluster.reply(*put), Some(Err(ClientError::Timeout { .. })))));
+    assert!((2..=5).all(|node| cluster.records(node) == 0));
+    for node in [1, 5] {
+        let put = cluster.put(node, "bread", Context::EMPTY);
+        assert!(cluster.reply(put).unwrap().is_ok(), "the node knows by now that its disk hangs");
+    }
+}
+
 /// Each value would wait in the memory of the first node. So other nodes coordinate the puts from the start, and the node
 /// refuses them if there is no other node.
 #[test]

@@ -18,7 +18,25 @@ fn a_repeated_request_creates_no_sibling_at_any_coordinator() {
     }
     let read = cluster.get(3, Quorum::All);
     assert_eq!(cluster.values(read), ["milk"]);
-    assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 1);
+    assert_eq!(cluster.count_events(|event| matches!(event, Event::RequestRepeated { .. })), 2);
+}
+
+#[test]
+fn a_repeated_request_does_not_undo_a_later_write_at_another_home() {
+    let mut cluster = TestCluster::new(5);
+    let first = cluster.put_as(1, 77, "milk", Context::EMPTY);
+    cluster.put_as(1, 78, "bread", cluster.reply(first).unwrap().as_ref().unwrap().context());
+    let again = cluster.put_as(2, 77, "milk", Context::EMPTY);
+    assert_eq!(cluster.values(again), ["bread"]);
+}
+
+#[test]
+fn the_same_request_id_with_another_value_is_another_request() {
+    let mut cluster = TestCluster::new(5);
+    for (node, value) in [(1, "milk"), (1, "bread"), (2, "eggs"), (5, "rice")] {
+        let put = cluster.put_as(node, 77, value, Context::EMPTY);
+        assert!(cluster.values(put).contains(&value.to_owned()), "{value}");
+    }
 }
 
 #[test]

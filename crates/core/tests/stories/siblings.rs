@@ -1,7 +1,8 @@
-//! Tests the size limit for the siblings of a key.
+//! Tests the size limits for the siblings of a key, and for data types.
 
+use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::version::Context;
-use cartwheel_core::{ClientError, Event, Quorum};
+use cartwheel_core::{ClientError, ClientOp, Event, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
@@ -65,4 +66,34 @@ fn homes_accept_siblings_beyond_the_limit_from_each_other() {
     cluster.cut.clear();
     cluster.advance(LONG);
     (1..=3).for_each(|home| assert_eq!(cluster.disk(home).0.len(), 6, "n{home}"));
+}
+
+/// The limit has room for two elements. Both sides of a partition fill it.
+#[test]
+fn a_set_stops_growing_at_its_limit_but_merges_beyond_it_and_can_shrink() {
+    let mut cluster = TestCluster::new(5);
+    cluster.data_type_bytes_max = Some(60);
+    (1..=5).for_each(|node| cluster.restart(node));
+    cluster.advance(LONG);
+    let change = |cluster: &mut TestCluster, node, add: &'static str, remove: &[&'static str]| {
+        let op =
+            Op::Set(SetOp { adds: vec![add.into()], removes: remove.iter().map(|&it| it.into()).collect() });
+        let call = cluster.ask_key(
+            node,
+            key(),
+            ClientOp::Update { op, context: None, options: WriteOptions::default() },
+        );
+        cluster.advance(2 * SHORT);
+        cluster.reply(call).unwrap().clone().map(drop)
+    };
+    for (node, cut, elements) in [(2, vec![1, 5], ["milk", "eggs"]), (1, vec![2, 3, 4], ["salt", "corn"])] {
+        cluster.cut = cut.into_iter().collect();
+        assert_eq!(elements.map(|element| change(&mut cluster, node, element, &[])), [Ok(()), Ok(())]);
+    }
+    cluster.cut.clear();
+    cluster.advance(LONG);
+    let refused = Err(ClientError::Refused(Refusal::TooLarge { bytes: 140, max: 60 }));
+    assert_eq!(change(&mut cluster, 5, "rice", &[]), refused);
+    assert_eq!(change(&mut cluster, 5, "milk", &[]), Ok(()), "the set does not grow");
+    assert_eq!(change(&mut cluster, 3, "rice", &["milk", "salt"]), Ok(()));
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, mpsc};
 
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::Write;
-use cartwheel_core::storage::StorageError;
+use cartwheel_core::storage::{StorageError, StorageOp, StorageRequest};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Policy, Value};
 use tempfile::TempDir;
@@ -193,6 +193,29 @@ fn a_failed_commit_fails_its_whole_batch_and_all_that_follow() {
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
     assert_eq!(done, [failed(1), failed(2), StorageCompletion::SyncFailed]);
     assert_eq!(run_committer(&opened, vec![(key("alice"), put(3, b"milk"))]), [failed(1)]);
+}
+
+#[test]
+fn an_update_is_either_cancelled_or_applied() {
+    let dir = TempDir::new().expect("a directory");
+    let seen = Arc::new(Mutex::new(Vec::new()));
+    let sink = Arc::clone(&seen);
+    let (store, workers) =
+        open_store(&dir).start_stepped(8, move |new| sink.lock().unwrap().extend(new), || ());
+    seen.lock().unwrap().clear();
+    for n in [1, 2] {
+        let op = StorageOp::Apply { key: key("alice"), update: put(n, b"milk") };
+        store.submit(StorageRequest { ticket: Ticket(n), op });
+    }
+    store.cancel(Ticket(1));
+    assert_eq!(*seen.lock().unwrap(), [failed(1)], "the committer has not run");
+    _ = workers[0].step();
+    store.cancel(Ticket(2));
+    let seen = seen.lock().unwrap().clone();
+    let [_, StorageCompletion::Applied { ticket: Ticket(2), result: Ok(Ok(change)) }] = &seen[..] else {
+        panic!("{seen:?}");
+    };
+    assert_eq!(change.siblings.versions().len(), 1);
 }
 
 #[test]

@@ -200,7 +200,21 @@ fn client_error(g: &mut Gen) -> ClientError {
 
 fn forward(g: &mut Gen) -> ForwardMessage {
     let op = OpId(number(g));
-    match below(g, 3) {
+    match below(g, 9) {
+        2 => ForwardMessage::Ready { op, ticket: OpId(number(g)) },
+        3 => ForwardMessage::Declined { op, error: client_error(g) },
+        4 => ForwardMessage::Proceed { op, ticket: OpId(number(g)), request: request(g), key: key(g) },
+        5 => ForwardMessage::Withdraw { op, ticket: OpId(number(g)) },
+        6 => ForwardMessage::Ended { op, dot: answer(g).dot },
+        7 => ForwardMessage::Offer {
+            op,
+            request: request(g),
+            key: key(g),
+            context: context(g),
+            value: value(g).into(),
+            needs: Needs { n: any(g), total: any(g), homes: any(g), sloppy: any(g) },
+            time_left: Duration::from_nanos(any(g)),
+        },
         0 => ForwardMessage::Request {
             op,
             request: request(g),

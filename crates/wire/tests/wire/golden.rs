@@ -168,6 +168,40 @@ fn data_types() {
 /// A clock with a single dot.
 const CLOCK: &str = "0a1a0a1809010000000000000011bc0a000000000000180320012802";
 
+/// An offer is a request with one more field, which earlier releases skip.
+#[test]
+fn handshake_of_a_forward() {
+    let (op, ticket, request) = (OpId(5), OpId(6), RequestId(0x0102));
+    let offer = ForwardMessage::Offer {
+        op,
+        request,
+        key: key(),
+        context: Context(VersionVector::from_iter([dot(1, 2)])),
+        value: Value::Data(Bytes::from_static(b"milk")).into(),
+        needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
+        time_left: Duration::from_millis(250),
+    };
+    for (message, bytes) in [
+        (
+            offer,
+            "124f09050000000000000012441102010000000000001a0c120563617274731a036100622080e59a772a1a0a1809010000000000000011bc0a0000000000001803200128023002380342046d696c6b7001",
+        ),
+        (ForwardMessage::Ready { op, ticket }, "1212090500000000000000290600000000000000"),
+        (
+            ForwardMessage::Declined { op, error: ClientError::StorageFailed },
+            "120d09050000000000000032023200",
+        ),
+        (
+            ForwardMessage::Proceed { op, ticket, request, key: key() },
+            "122b0905000000000000003a201102010000000000001a0c120563617274731a03610062210600000000000000",
+        ),
+        (ForwardMessage::Withdraw { op, ticket }, "1212090500000000000000410600000000000000"),
+        (ForwardMessage::Ended { op, dot: None }, "120b0905000000000000004a00"),
+    ] {
+        assert_message(Message::Forward(message), bytes);
+    }
+}
+
 #[test]
 fn forward_messages() {
     let op = OpId(5);

@@ -55,7 +55,7 @@ fn values_at_the_limits_are_accepted() {
     };
     let bytes = encode_record(&full).expect("at the limit");
     assert_eq!(decode_record(bytes.into()), Ok(full));
-    let longest = Context(vector(VECTOR_ENTRIES_MAX));
+    let longest = Context(vector(20_000));
     assert_eq!(decode_context(&encode_context(&longest)), Ok(longest));
     let zeros = vec![0; KEY_BYTES_MAX - Key::DEFAULT_TYPE.len()];
     let key = Key::new(b"", &zeros);

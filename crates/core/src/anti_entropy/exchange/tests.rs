@@ -144,3 +144,27 @@ fn large_values_are_repaired_a_few_at_a_time() {
         assert_eq!(sizes, [1, keys_together], "values of {value_bytes} bytes");
     }
 }
+
+/// With a fixed time, a record that takes longer would be requested for ever.
+#[test]
+fn a_repair_that_gets_nowhere_has_twice_the_time_at_the_next_attempt() {
+    let mut node = TestNode::with(|config| config.background_latency_target = None);
+    let mut exchanges = Exchanges::default();
+    node.run(|cx| exchanges.on_ring_changed(cx));
+    let (mut first, mut timeouts_taken) = (None, Vec::new());
+    while timeouts_taken.len() < 3 {
+        node.run(|cx| exchanges.on_timer(cx));
+        let pair = exchanges.running.as_ref().map(|exchange| (exchange.partition, exchange.peer));
+        let leaves = next_list(&mut node, &mut exchanges);
+        answer_list(&mut node, &mut exchanges, leaves, 1);
+        _ = (node.take_sent(), node.take_storage_ops());
+        let timeouts = (1..).find(|_| {
+            node.run(|cx| exchanges.on_timer(cx));
+            exchanges.running.is_none()
+        });
+        if *first.get_or_insert(pair) == pair {
+            timeouts_taken.extend(timeouts);
+        }
+    }
+    assert_eq!(timeouts_taken, [1, 2, 4]);
+}

@@ -140,7 +140,8 @@ fn bound(g: &mut Gen) -> usize {
 }
 
 pub fn refusal(g: &mut Gen) -> Refusal {
-    match below(g, 4) {
+    match below(g, 5) {
+        4 => Refusal::TooLarge { bytes: any(g), max: any(g) },
         0 => Refusal::NoElement(bytes(g)),
         1 => Refusal::NoField(field(g)),
         2 => Refusal::TooDeep { max: bound(g) },
