@@ -118,19 +118,16 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
     let contexts: Vec<_> = (0..KEYS).map(|key| read(key).vclock().map(str::to_owned)).collect();
 
     gate.open();
-    // Normally n3 recognizes the late put as already executed. Otherwise it creates another version. Then the context of a read changes,
-    // even if the value stays the same.
-    wait_until("a first value has come late", || {
-        let is_known = cluster.nodes[2].count("requests_repeated") > 0;
-        is_known
-            | (0..KEYS).any(|key| {
-                let now = read(key);
-                assert_eq!(now.values(), ["second"], "{}", path(key));
-                now.vclock() != contexts[key].as_deref()
-            })
-    });
-    cluster.wait_until_drained();
+    // The messages of n4 arrive in order, so n3 has the old ones when it has acknowledged these.
     for key in 0..KEYS {
-        assert_eq!(read(key).values(), ["second"], "{}", path(key));
+        let path = format!("/buckets/later/keys/{key}?pw=3");
+        wait_until("n4 reaches all homes", || put(cluster.http(3), &path, None, "v").expect("answered").status == 204);
+    }
+    wait_until("n3 has forgotten the old offers", || cluster.nodes[2].status()["requests_running"] == 0);
+    cluster.wait_until_drained();
+    for (key, context) in contexts.iter().enumerate() {
+        let now = read(key);
+        assert_eq!(now.values(), ["second"], "{}", path(key));
+        assert_eq!(now.vclock(), context.as_deref(), "{} has a second version of a put", path(key));
     }
 }
