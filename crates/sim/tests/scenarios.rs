@@ -146,7 +146,8 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 
 #[test]
 fn regression_scenarios_are_red_without_their_mends() {
-    let pieces = files(&directory().join("regressions")).into_iter().map(|file| museum::show(&load_file(&file)));
+    let pieces =
+        files(&directory().join("regressions")).into_iter().map(|file| museum::show(&load_file(&file)));
     let pieces: Vec<_> = pieces.flatten().collect();
     assert!(pieces.len() >= 7 && pieces.iter().all(|piece| piece.is_as_expected()), "{pieces:#?}");
 }

@@ -121,7 +121,9 @@ fn a_put_that_arrives_late_does_not_undo_a_later_one() {
     // The messages of n4 arrive in order, so n3 has the old ones when it has acknowledged these.
     for key in 0..KEYS {
         let path = format!("/buckets/later/keys/{key}?pw=3");
-        wait_until("n4 reaches all homes", || put(cluster.http(3), &path, None, "v").expect("answered").status == 204);
+        wait_until("n4 reaches all homes", || {
+            put(cluster.http(3), &path, None, "v").expect("answered").status == 204
+        });
     }
     wait_until("n3 has forgotten the old offers", || cluster.nodes[2].status()["requests_running"] == 0);
     cluster.wait_until_drained();

@@ -103,10 +103,15 @@ fn a_node_that_lost_its_disk_recovers_all_keys_without_any_read() {
 #[test]
 fn a_delete_without_a_context_needs_no_read_quorum() {
     let mut cluster = Cluster::of_three();
-    assert_eq!(put(cluster.http(0), &format!("{}?w=3", path(0)), None, "milk").expect("answered").status, 204);
+    assert_eq!(
+        put(cluster.http(0), &format!("{}?w=3", path(0)), None, "milk").expect("answered").status,
+        204
+    );
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
-    let status = |key, query| delete(cluster.http(0), &format!("{}?{query}", path(key)), None).expect("answered").status;
+    let status = |key, query| {
+        delete(cluster.http(0), &format!("{}?{query}", path(key)), None).expect("answered").status
+    };
     assert_eq!(status(0, "w=1&r=2"), 503, "the client insists on two replies");
     assert_eq!(status(1, "w=1"), 503, "the other homes may have this key");
     assert_eq!(status(0, "w=1"), 204);
