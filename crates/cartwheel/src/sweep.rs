@@ -93,9 +93,7 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     if let Some(output) = &args.output {
         file::write(&frame, output, args.force)?;
     }
-    if let Some(table) = summary::summary(&frame) {
-        print_line(&table);
-    }
+    print_summary(&frame);
     if let Some(output) = &args.output {
         let (rows, columns) = (frame.rows.len(), frame.columns.len());
         print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
@@ -123,10 +121,15 @@ fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
-fn print_merged(frame: &Frame) {
+fn print_summary(frame: &Frame) {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
+    summary::missed_faults(frame).iter().for_each(|line| print_line(line));
+}
+
+fn print_merged(frame: &Frame) {
+    print_summary(frame);
     let missing = match merge::missing(frame) {
         Some(0) => "; the sweep is complete".to_owned(),
         Some(missing) => format!("; {missing} runs of the sweep are missing"),

@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cartwheel_check::WriteId;
-use cartwheel_sim::scenario::Span;
+use cartwheel_check::{Exemption, Failure, WriteId};
+use cartwheel_core::{ClientOp, Quorum};
+use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -18,6 +19,7 @@ use crate::http;
 pub struct ClientTasks {
     state: Arc<Mutex<State>>,
     nodes: Arc<[SocketAddr]>,
+    cluster: Arc<ClusterSpec>,
     started_at: Instant,
     closed: watch::Receiver<bool>,
 }
@@ -28,6 +30,8 @@ pub struct State {
     /// The tags of the versions that each write has created. A write with several tags was applied more than once.
     pub tags: BTreeMap<WriteId, BTreeSet<String>>,
     pub unexpected: Vec<String>,
+    /// The node, counted from 1, and the time at which it was asked, of each request that succeeded.
+    pub successes: Vec<(u32, u64)>,
 }
 
 impl State {
@@ -37,10 +41,11 @@ impl State {
         }
     }
 
-    /// Checks whether a write was applied more than once, under different dots. This can happen when a response is
-    /// late. The checker must then allow an old version of the write to appear again, because nothing is lost by that.
-    pub fn was_applied_twice(&self, write: WriteId) -> bool {
-        self.tags.get(&write).is_some_and(|tags| tags.len() > 1)
+    /// Checks whether a write was applied more than once because its client repeated it. The second version may then
+    /// appear after the first one was replaced.
+    pub fn was_repeated_and_applied_twice(&self, write: WriteId) -> bool {
+        self.clients.truth().is_write_repeated(write)
+            && self.tags.get(&write).is_some_and(|tags| tags.len() > 1)
     }
 }
 
@@ -48,9 +53,15 @@ const UNEXPECTED_MAX: usize = 20;
 
 impl ClientTasks {
     /// The clients start no new requests after the signal `closed`.
-    pub fn new(clients: Clients, nodes: Vec<SocketAddr>, closed: watch::Receiver<bool>) -> Self {
-        let state = Arc::new(Mutex::new(State { clients, tags: BTreeMap::new(), unexpected: Vec::new() }));
-        Self { state, nodes: nodes.into(), started_at: Instant::now(), closed }
+    pub fn new(
+        clients: Clients,
+        cluster: &ClusterSpec,
+        nodes: Vec<SocketAddr>,
+        closed: watch::Receiver<bool>,
+    ) -> Self {
+        let state = State { clients, tags: BTreeMap::new(), unexpected: Vec::new(), successes: Vec::new() };
+        let (state, cluster) = (Arc::new(Mutex::new(state)), Arc::new(cluster.clone()));
+        Self { state, nodes: nodes.into(), cluster, started_at: Instant::now(), closed }
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -66,7 +77,7 @@ impl ClientTasks {
         (0..count).map(|client| self.clone().run_client(client)).collect()
     }
 
-    fn now_ns(&self) -> u64 {
+    pub fn now_ns(&self) -> u64 {
         u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
@@ -90,7 +101,24 @@ impl ClientTasks {
         }
     }
 
+    /// Describes a write that failed with `error`. It returns `None` for a read.
+    fn failure(&self, ask: &OutgoingRequest, error: String) -> Option<Failure> {
+        let ClientOp::Put { options, .. } = &ask.op else { return None };
+        let resolve =
+            |quorum: Quorum| quorum.resolve(Quorum::Majority, self.cluster.n).map_or(0, usize::from);
+        let (w, pw) = (resolve(self.cluster.w.0), options.pw.map_or(0, resolve));
+        let limit = match &error {
+            error if error.starts_with("409") => Some(Exemption::SizeLimit),
+            error => error.contains("overload").then_some(Exemption::Overloaded),
+        };
+        let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();
+        let (pw, members) =
+            (if options.sloppy { pw } else { pw.max(w) }, (1..=self.nodes.len() as u32).collect());
+        Some(Failure { error, limit, timeout_ns, w, pw, members, homes: Vec::new() })
+    }
+
     async fn send(&self, client: usize, ask: OutgoingRequest) -> NextStep {
+        let sent_ns = self.now_ns();
         let crash = async {
             match ask.crash_after.map(Span::duration) {
                 Some(after) => sleep(after).await,
@@ -105,6 +133,11 @@ impl ClientTasks {
                     state.unexpected.push(format!("{}: {unexpected}", ask.key));
                 }
                 state.record_versions(outcome.versions);
+                if let Some(Ok(_)) = outcome.result {
+                    state.successes.push((ask.node as u32 + 1, sent_ns));
+                } else if let Some(failure) = outcome.error.and_then(|error| self.failure(&ask, error)) {
+                    state.clients.explain_failure(client, failure);
+                }
                 state.clients.on_response(client, now_ns, outcome.result, outcome.may_have_arrived)
             }
             () = crash => {

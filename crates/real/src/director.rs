@@ -18,6 +18,7 @@ use crate::counter_collector::CounterCollector;
 use crate::link_faults::{Link, LinkFault};
 use crate::node::Node;
 use crate::operator::{Change, Operator};
+use crate::outages::OutageLog;
 use crate::report::{FaultLog, Report};
 use crate::test_cluster::TestCluster;
 
@@ -49,6 +50,7 @@ pub struct Director<'a> {
     started_at: Instant,
     now_ns: u64,
     pub fault_log: FaultLog,
+    pub outages: OutageLog,
     pub counters: CounterCollector,
     pub seed: u64,
     pub progress: &'a dyn Fn(&str),
@@ -69,7 +71,7 @@ impl<'a> Director<'a> {
         Self {
             scenario,
             nemesis: scenario.nemesis.map(|spec| Nemesis::new(spec, cluster, keys, streams)),
-            client_tasks: ClientTasks::new(clients, addresses, closed),
+            client_tasks: ClientTasks::new(clients, cluster, addresses, closed),
             close,
             operator: Operator::default(),
             schedule: BTreeMap::new(),
@@ -77,6 +79,7 @@ impl<'a> Director<'a> {
             started_at: Instant::now(),
             now_ns: 0,
             fault_log: FaultLog::default(),
+            outages: OutageLog::default(),
             counters: CounterCollector::default(),
             test_cluster,
             seed,
@@ -184,12 +187,18 @@ impl<'a> Director<'a> {
 
     async fn inject(&mut self, fault: &Fault) -> Result<(), PlayError> {
         let name = fault.name();
-        match self.try_to_inject(fault).await? {
+        let began_ns = self.client_tasks.now_ns();
+        let result = self.try_to_inject(fault).await?;
+        // A restore without a copy is skipped, but has stopped its node.
+        if matches!(result, InjectionResult::Injected) || matches!(fault, Fault::RestoreDisk { .. }) {
+            self.outages.on_fault(fault, &(began_ns..=self.client_tasks.now_ns()));
+        }
+        match result {
             InjectionResult::Injected => {
                 self.fault_log.record_injected(name);
                 self.log(&cartwheel_sim::trace::fault_in_words(fault));
             }
-            InjectionResult::NoTarget => {}
+            InjectionResult::NoTarget => self.fault_log.record_missed(name),
             InjectionResult::Skipped(why) => self.fault_log.record_skipped(name, why),
         }
         Ok(())
@@ -309,12 +318,23 @@ impl<'a> Director<'a> {
             self.fault_log.record_skipped("loss", NO_DETOUR);
             return Ok(());
         }
-        self.add_link_fault(&self.links(|_, _| true), LinkFault::Lossy { per_million })?;
+        self.add_link_fault(
+            &self.links(|_, _| true),
+            LinkFault::Lossy { per_million },
+            self.scenario.duration,
+        )?;
         self.fault_log.record_injected("loss");
         Ok(())
     }
 
-    fn add_link_fault(&mut self, links: &[Link], link_fault: LinkFault) -> Result<(), PlayError> {
+    fn add_link_fault(
+        &mut self,
+        links: &[Link],
+        link_fault: LinkFault,
+        lasts: Span,
+    ) -> Result<(), PlayError> {
+        let now_ns = self.client_tasks.now_ns();
+        self.outages.on_link_fault(links, link_fault, &(now_ns..=now_ns + lasts.ns()));
         self.test_cluster
             .network
             .add_fault(links, link_fault)
@@ -345,7 +365,10 @@ impl<'a> Director<'a> {
             }
             _ => return Ok(InjectionResult::NoTarget),
         };
-        self.add_link_fault(&links, link_fault)?;
+        if links.is_empty() {
+            return Ok(InjectionResult::NoTarget);
+        }
+        self.add_link_fault(&links, link_fault, *lasts)?;
         self.schedule_after(*lasts, Action::EndLinkFault(links, link_fault));
         Ok(InjectionResult::Injected)
     }
@@ -410,7 +433,7 @@ impl<'a> Director<'a> {
 
 enum InjectionResult {
     Injected,
-    /// The node of the fault is already down.
+    /// The node of the fault is already down, or the fault names no link.
     NoTarget,
     Skipped(&'static str),
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel_check::{Copies, Copy, Explanations, History, Verdict, check_history};
+use cartwheel_check::{
+    Copies, Copy, Explanations, History, Observations, Verdict, check_history, judge_guarantees,
+};
 use cartwheel_node::{ClusterReport, PartitionReport, Report as Status};
 use tokio::time::{Instant, sleep};
 
@@ -12,7 +14,7 @@ use crate::director::Director;
 use crate::operator::Operator;
 use crate::report::Report;
 use crate::test_cluster::TestCluster;
-use crate::{PlayError, http};
+use crate::{PlayError, http, outages};
 
 /// The minimum time for the cluster to finish its work, if the scenario sets a shorter one. On a busy machine it can
 /// take long.
@@ -67,11 +69,16 @@ impl Director<'_> {
         for node in test_cluster.nodes.iter().filter(|node| node.is_running()) {
             counters.read(node.http).await;
         }
-        let state = self.client_tasks.state();
-        let may_return = |write| state.was_applied_twice(write);
+        let mut state = self.client_tasks.state();
+        let mut observations = Observations::default();
+        observations.keys = state.clients.take_key_histories();
+        observations.outages = self.outages.outages(self.scenario, &state.successes);
+        observations.delays = outages::delays(self.scenario);
+        let judgement = judge_guarantees(&observations);
+        let may_return = |write| state.was_repeated_and_applied_twice(write);
         let explanations = Explanations { cause: &|_| None, may_return: &may_return };
         let verdict = check_copies(state.clients.history(), copies.as_ref(), &explanations);
-        Ok(Report::new(&self, [duration, started_at.elapsed()], &state, unsettled, verdict))
+        Ok(Report::new(&self, [duration, started_at.elapsed()], &state, unsettled, (judgement, verdict)))
     }
 }
 
@@ -165,11 +172,12 @@ async fn read_all_keys(
     let Some((number, _)) = test_cluster.report().await else { return Ok(Copies::new()) };
     let node = &test_cluster.nodes[number];
     let mut copies = Copies::new();
-    for key in keys {
-        let tagged_versions =
+    for (index, key) in keys.iter().enumerate() {
+        let (answer, tagged_versions) =
             http::read_all(node.http, key).await.map_err(PlayError::machine("reading the final state"))?;
         let versions = tagged_versions.iter().map(|(write, _)| *write).collect();
         client_tasks.state().record_versions(tagged_versions);
+        client_tasks.state().clients.add_final_read(index, number, client_tasks.now_ns(), &answer);
         copies.insert(key.to_string(), vec![Copy { node: node.name.clone(), versions }]);
     }
     Ok(copies)

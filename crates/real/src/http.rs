@@ -1,5 +1,6 @@
 //! Sends the requests of the simulator's clients over Riak's HTTP API, and converts the responses.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_http::{Connection, versions};
+use cartwheel_sim::scenario::Span;
 use cartwheel_sim::workload::{OutgoingRequest, write_id};
 use http::header::{ACCEPT, CONTENT_TYPE, ETAG, HOST};
 use http::{HeaderMap, Method, Request, Response, StatusCode};
@@ -34,11 +36,13 @@ pub struct Outcome {
     pub versions: Vec<(WriteId, String)>,
     /// A response that no node should send to such a request.
     pub unexpected: Option<String>,
+    /// The status and the text of an error response.
+    pub error: Option<String>,
 }
 
 impl Outcome {
     fn without_result(may_have_arrived: bool) -> Self {
-        Self { result: None, may_have_arrived, versions: Vec::new(), unexpected: None }
+        Self { result: None, may_have_arrived, versions: Vec::new(), unexpected: None, error: None }
     }
 }
 
@@ -54,7 +58,7 @@ pub async fn send(node: SocketAddr, ask: &OutgoingRequest) -> Outcome {
         }
     };
     let exchange = async { Connection::new(stream).await?.send(request, BODY_BYTES_MAX).await };
-    match timeout(RESPONSE_TIMEOUT, exchange).await {
+    match timeout(RESPONSE_TIMEOUT + ask.timeout.map_or(Duration::ZERO, Span::duration), exchange).await {
         Ok(Ok(response)) => parse_response(&ask.op, &response),
         Ok(Err(_)) | Err(_) => Outcome::without_result(true),
     }
@@ -68,14 +72,14 @@ pub async fn get_json<T: serde::de::DeserializeOwned>(node: SocketAddr, path: &s
     serde_json::from_slice(response.body()).map_err(io::Error::other)
 }
 
-/// Reads all versions of a key from all its homes. The function returns the writes that created them, each with its
+/// Reads all versions of a key from all its homes. The function also returns the writes that created them, each with its
 /// tag.
-pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<Vec<(WriteId, String)>> {
+pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<(Answer, Vec<(WriteId, String)>)> {
     let op = ClientOp::Get(ReadOptions { r: Quorum::All, sloppy: false, ..ReadOptions::default() });
     let request = RequestId(0);
     let ask = OutgoingRequest { node: 0, request, key: key.clone(), op, crash_after: None, timeout: None };
     match send(node, &ask).await {
-        Outcome { result: Some(Ok(_)), versions, .. } => Ok(versions),
+        Outcome { result: Some(Ok(answer)), versions, .. } => Ok((answer, versions)),
         Outcome { unexpected: Some(unexpected), .. } => Err(io::Error::other(unexpected)),
         Outcome { result, .. } => Err(io::Error::other(format!("{key}: {result:?}"))),
     }
@@ -84,7 +88,8 @@ pub async fn read_all(node: SocketAddr, key: &Key) -> io::Result<Vec<(WriteId, S
 fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Bytes>> {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let path = format!("/buckets/{}/keys/{}", text(ask.key.bucket()), text(ask.key.key()));
-    let mut query: Vec<String> = Vec::new();
+    let timeout_ms = ask.timeout.map(|timeout| timeout.ns().div_ceil(1_000_000).max(1));
+    let mut query: Vec<String> = timeout_ms.map(|ms| format!("timeout={ms}")).into_iter().collect();
     let (method, context, body) = match &ask.op {
         ClientOp::Get(options) => {
             query.extend(quorum("r", Some(options.r)));
@@ -133,7 +138,8 @@ fn quorum(name: &str, quorum: Option<Quorum>) -> Option<String> {
 
 fn parse_response(op: &ClientOp, response: &Response<Bytes>) -> Outcome {
     let done = |result| Outcome { result: Some(result), ..Outcome::without_result(true) };
-    let failed = || done(Err(ClientError::Timeout { needed: 0, got: 0 }));
+    let text = || format!("{}: {}", response.status(), String::from_utf8_lossy(response.body()).trim_end());
+    let failed = || Outcome { error: Some(text()), ..done(Err(ClientError::Timeout { needed: 0, got: 0 })) };
     let is_get = matches!(op, ClientOp::Get(_));
     match response.status().as_u16() {
         200 | 300 | 404 if is_get => match parse_versions(response) {
@@ -146,15 +152,12 @@ fn parse_response(op: &ClientOp, response: &Response<Bytes>) -> Outcome {
         // The request may have been applied partly or not at all, and the checker must allow for both. Status 409 means
         // that the key has too many siblings.
         503 | 500 | 409 => failed(),
-        _ => {
-            let body = String::from_utf8_lossy(response.body());
-            Outcome { unexpected: Some(format!("{}: {}", response.status(), body.trim_end())), ..failed() }
-        }
+        _ => Outcome { unexpected: Some(text()), ..failed() },
     }
 }
 
-/// Converts the response to a get. HTTP responses do not contain the dots of versions, so the versions get new ones in
-/// the order of the response.
+/// Converts the response to a get. HTTP responses do not contain the dots of versions, so a value gets one that stands for
+/// its tag, and a tombstone one by its place in the response.
 fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, String)>), String> {
     let (mut siblings, mut tags) = (Vec::new(), Vec::new());
     for (counter, version) in (1..).zip(versions(response)?) {
@@ -162,7 +165,10 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
         if !is_deleted && let Some(write) = write_id(&version.value) {
             tags.push((write, tag(&version.headers)));
         }
-        let actor = Actor { node: NodeId(0), store: StoreId(0), boot: 0, sequence: counter };
+        let mut hasher = DefaultHasher::new();
+        (tag(&version.headers), &version.value).hash(&mut hasher);
+        let (boot, sequence) = if is_deleted { (1, counter) } else { (0, hasher.finish()) };
+        let actor = Actor { node: NodeId(0), store: StoreId(0), boot, sequence };
         siblings.push(Version {
             dot: Dot { actor, counter: 1 },
             past: VersionVector::EMPTY,

@@ -8,7 +8,7 @@
 //! - Faults are injected when the scenario says so, or when its nemesis chooses them (`director`). Faults that are not
 //!   possible on a real machine are skipped and counted.
 //! - At the end all faults stop, and the run waits until the nodes have nothing left to do. All homes of a partition
-//!   must then store the same data. The checker that checks the simulator's runs also checks this one (`finish`).
+//!   must then store the same data. The judges of the simulator's runs also rule on this one (`finish`, `outages`).
 //!
 //! A run cannot be repeated exactly, because the operating system schedules the processes. The same seed always gives
 //! the same clients and the same faults.
@@ -24,6 +24,7 @@ mod link_faults;
 mod network;
 mod node;
 mod operator;
+mod outages;
 mod process_group;
 mod report;
 mod test_cluster;

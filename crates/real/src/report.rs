@@ -2,9 +2,9 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
-use cartwheel_check::Verdict;
+use cartwheel_check::{Judgement, Verdict};
 use cartwheel_sim::Scenario;
-use cartwheel_sim::report::Requests;
+use cartwheel_sim::report::{Requests, percent};
 use serde::Serialize;
 
 use crate::clients::State;
@@ -14,6 +14,7 @@ use crate::director::Director;
 pub struct FaultLog {
     faults: BTreeMap<&'static str, u64>,
     left_out: BTreeMap<&'static str, SkippedFaults>,
+    missed: BTreeMap<&'static str, u64>,
     pub unexpected_exits: Vec<String>,
 }
 
@@ -28,6 +29,10 @@ impl FaultLog {
         *self.faults.entry(name).or_default() += 1;
     }
 
+    pub fn record_missed(&mut self, name: &'static str) {
+        *self.missed.entry(name).or_default() += 1;
+    }
+
     pub fn record_skipped(&mut self, name: &'static str, why: &'static str) {
         self.left_out.entry(name).or_insert(SkippedFaults { times: 0, why }).times += 1;
     }
@@ -35,6 +40,13 @@ impl FaultLog {
 
 #[derive(Debug, Serialize)]
 pub struct Report {
+    /// In JSON, these are the fields `guarantees` and `exemptions`.
+    #[serde(flatten)]
+    pub judgement: Judgement,
+    /// The program that played the scenario. The nodes may have run another one.
+    pub build: &'static str,
+    /// One sentence for each kind of fault that was due, but did not strike.
+    pub missed_faults: Vec<String>,
     pub scenario: String,
     pub seed: u64,
     pub nodes: u32,
@@ -53,6 +65,7 @@ pub struct Report {
     pub odd: Vec<String>,
     pub unmet: Vec<String>,
     pub verdict: Verdict,
+    /// Without requests, this is NaN, and `null` in JSON.
     pub availability: f64,
     pub is_available: bool,
 }
@@ -63,17 +76,27 @@ impl Report {
         [duration, settle_time]: [Duration; 2],
         clients: &State,
         unsettled: Option<String>,
-        verdict: Verdict,
+        (judgement, verdict): (Judgement, Verdict),
     ) -> Self {
         let Director { scenario, fault_log, .. } = director;
         let (odd, clients) = (clients.unexpected.clone(), &clients.clients);
         let counters = director.counters.counters();
         let unmet = find_unmet(scenario, fault_log, &counters);
         let (gets, puts) = clients.requests();
-        let attempted = (gets.attempted + puts.attempted).max(1) as f64;
+        let attempted = (gets.attempted + puts.attempted) as f64;
         let availability = (gets.succeeded + puts.succeeded) as f64 / attempted;
         let ms = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let missed = fault_log
+            .missed
+            .iter()
+            .map(|(name, times)| format!("{times} {name} found no running node or no link"));
+        let late = scenario.fault.iter().filter(|fault| fault.at() >= scenario.duration);
+        let late = late.map(|fault| format!("{} was due after the end of the run", fault.name()));
+        let availability_min = scenario.expect.availability_min.value();
         Self {
+            judgement,
+            build: cartwheel_sim::BUILD,
+            missed_faults: missed.chain(late).collect(),
             scenario: scenario.name.clone(),
             seed: director.seed,
             nodes: scenario.cluster.nodes,
@@ -90,12 +113,13 @@ impl Report {
             unmet,
             verdict,
             availability,
-            is_available: availability >= scenario.expect.availability_min.value(),
+            is_available: availability_min <= 0.0 || availability >= availability_min,
         }
     }
 
     pub fn is_green(&self) -> bool {
-        self.verdict.is_green()
+        self.judgement.is_green()
+            && self.verdict.is_green()
             && self.unsettled.is_none()
             && self.odd.is_empty()
             && self.ended.is_empty()
@@ -107,7 +131,13 @@ impl Report {
         const SHOWN_MAX: usize = 5;
         let verdict = &self.verdict;
         let lost: Vec<String> = verdict.lost.iter().map(|lost| lost.why.clone()).collect();
+        for (guarantee, ruling) in self.judgement.broken() {
+            for example in ruling.examples().iter().take(SHOWN_MAX) {
+                writeln!(f, "{:13} {example}", guarantee.to_string())?;
+            }
+        }
         for (name, found) in [
+            ("never struck", &self.missed_faults),
             ("lost", &lost),
             ("resurrected", &verdict.resurrected),
             ("false sibling", &verdict.false_siblings),
@@ -180,6 +210,7 @@ fn seconds(ms: u64) -> String {
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "scenario      {}, seed {}, on {} real nodes", self.scenario, self.seed, self.nodes)?;
+        write!(f, "{}", self.judgement)?;
         let (duration, settle_time) = (seconds(self.lasted_ms), seconds(self.rested_ms));
         let end = if self.unsettled.is_none() { "came to rest" } else { "did not come to rest" };
         writeln!(f, "lasted        {duration}, then {end} in {settle_time}")?;
@@ -187,7 +218,7 @@ impl fmt::Display for Report {
             let Requests { attempted, succeeded, .. } = requests;
             writeln!(f, "{name:13} {succeeded} of {attempted} succeeded")?;
         }
-        writeln!(f, "availability  {:.3} %", 100.0 * self.availability)?;
+        writeln!(f, "availability  {}", percent(self.availability))?;
         let counted = |name: &str, times: &u64| format!("{times} {}", name.replace('_', " "));
         let faults: Vec<_> = self.faults.iter().map(|(name, times)| counted(name, times)).collect();
         let faults = if faults.is_empty() { "none".to_owned() } else { faults.join(", ") };
@@ -200,21 +231,23 @@ impl fmt::Display for Report {
         writeln!(f, "nodes count   {}", counters.join(", "))?;
         if self.verdict.explained > 0 {
             let explained = self.verdict.explained;
-            writeln!(
-                f,
-                "shown again   {explained} old versions, whose requests were done twice: no data is lost"
-            )?;
+            writeln!(f, "shown again   {explained} old versions, which their clients had sent twice")?;
         }
         self.findings(f)?;
+        writeln!(f, "build         {}", self.build)?;
         let acked = self.verdict.acked_writes;
         let verdict = if self.is_green() { "green" } else { "RED" };
         let lost = self.verdict.lost.len();
         let summary = match (&self.unsettled, lost) {
             (Some(_), _) => format!("{acked} writes were acknowledged, and the cluster did not come to rest"),
+            (None, 0) if acked == 0 => "no write was acknowledged".to_owned(),
             (None, 0) => format!("all {acked} acknowledged writes are there, all homes agree"),
             (None, _) => format!("{lost} of {acked} acknowledged writes were lost"),
         };
-        write!(f, "verdict       {verdict}: {summary}")
+        write!(f, "verdict       {verdict}: {summary}")?;
+        self.judgement
+            .broken()
+            .try_for_each(|(guarantee, _)| write!(f, ", the guarantee {guarantee} was broken"))
     }
 }
 

@@ -2,9 +2,12 @@
 
 use std::fmt::Debug;
 
-use cartwheel_sim::report::{Counter, Promise, Quantiles, Report, Requests};
+use cartwheel_sim::report::{Counter, Exemption, Guarantee, Promise, Quantiles, Report, Requests, Ruling};
 
 use super::frame::{Cell, Column, Kind, count};
+
+/// The column with a sentence for each fault that never struck.
+pub const MISSED_FAULTS: &str = "missed_faults";
 
 pub struct Measure {
     pub column: Column,
@@ -41,7 +44,7 @@ pub fn measures() -> Vec<Measure> {
     add_request_measures(&mut all, "put", |report| &report.puts);
     all.extend([
         Measure::count("acknowledged_writes", |report| report.acked_writes),
-        Measure::count("lost_writes", |report| report.lost_writes),
+        Measure::new("lost_writes", Kind::Int, |report| violations(report.oracles.get("NoLostAck"))),
         Measure::count("siblings_max", |report| report.siblings_max.into()),
         Measure::count("diverged_keys", |report| report.diverged_keys),
         Measure::count("hints_left", |report| report.hints_left),
@@ -55,15 +58,39 @@ pub fn measures() -> Vec<Measure> {
             if is_known { count(report.count(counter)) } else { Cell::Null }
         })
     }));
-    all.extend(Promise::ALL.map(|promise| {
-        let name = format!("{}_broken", to_snake_case(&promise));
-        // If a run does not check a promise, the result is unknown, so the cell is empty.
-        Measure::new(name, Kind::Int, move |report| {
-            report.promises.get(&promise).map_or(Cell::Null, |broken| count(broken.count))
+    all.extend(Promise::ALL.map(promise_measure));
+    all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
+    all.extend([Promise::Merged, Promise::NoUndo].map(promise_measure));
+    for guarantee in Guarantee::ALL {
+        let name = to_snake_case(&guarantee);
+        all.push(Measure::count(format!("{name}_cases"), move |report| {
+            report.judgement.guarantees.get(&guarantee).map_or(0, Ruling::cases)
+        }));
+        all.push(Measure::new(format!("{name}_broken"), Kind::Int, move |report| {
+            violations(report.judgement.guarantees.get(&guarantee))
+        }));
+    }
+    all.extend(Exemption::ALL.iter().map(|exemption| {
+        Measure::count(format!("exempt_{}", exemption.name()), |report| {
+            report.judgement.exemptions.get(exemption).copied().unwrap_or(0)
         })
     }));
-    all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
+    all.push(Measure::new(MISSED_FAULTS, Kind::Text, |report| match &report.missed_faults[..] {
+        [] => Cell::Null,
+        sentences => sentences.join(" | ").into(),
+    }));
+    all.push(Measure::new("build", Kind::Text, |report| report.build.as_str().into()));
     all
+}
+
+fn promise_measure(promise: Promise) -> Measure {
+    let name = format!("{}_broken", to_snake_case(&promise));
+    Measure::new(name, Kind::Int, move |report| violations(report.oracles.get(&promise.to_string())))
+}
+
+/// If a run has not checked something, the result is unknown, so the cell is empty.
+fn violations(ruling: Option<&Ruling>) -> Cell {
+    ruling.filter(|ruling| ruling.cases() > 0).map_or(Cell::Null, |ruling| count(ruling.violations()))
 }
 
 type Quantile = fn(&Quantiles) -> u64;

@@ -1,4 +1,7 @@
+use std::collections::BTreeMap;
+
 use super::frame::{Cell, Frame, RUN, text};
+use super::measure::MISSED_FAULTS;
 use crate::table::Table;
 
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number
@@ -16,9 +19,10 @@ pub fn summary(frame: &Frame) -> Option<Table> {
             Some(rows.iter().filter_map(|row| row[at].as_f64()).collect())
         };
         let sum = |name: &str| Some(numbers(name)?.iter().sum::<f64>());
-        // Runs of data types have no number of stale reads.
-        let stale = numbers("stale_reads").filter(|numbers| !numbers.is_empty());
-        let stale = stale.map(|numbers| numbers.iter().sum::<f64>());
+        // Runs of data types have no numbers of stale reads and lost writes.
+        let known_sum =
+            |name: &str| numbers(name).filter(|numbers| !numbers.is_empty()).and_then(|_| sum(name));
+        let stale = known_sum("stale_reads");
         // The mean includes only the runs that have a value.
         let mean = |name: &str| {
             let numbers = numbers(name).filter(|numbers| !numbers.is_empty())?;
@@ -32,7 +36,7 @@ pub fn summary(frame: &Frame) -> Option<Table> {
             rows.len().to_string(),
             rows.iter().filter(is_green).count().to_string(),
             percent(mean("availability")),
-            sum("lost_writes")?.to_string(),
+            known_sum("lost_writes").map_or("-".into(), |lost| lost.to_string()),
             stale.map_or("-".into(), |stale| stale.to_string()),
             percent(stale.filter(|_| gets > 0.0).map(|stale| stale / gets)),
             ms(mean("get_p99_us")),
@@ -41,6 +45,29 @@ pub fn summary(frame: &Frame) -> Option<Table> {
         table.push(cells);
     }
     (!table.is_empty()).then_some(table)
+}
+
+/// Returns a line for each combination of settings and each fault that never struck in some of its runs.
+pub fn missed_faults(frame: &Frame) -> Vec<String> {
+    let [Some(run), Some(seed), Some(missed)] = [RUN, "seed", MISSED_FAULTS].map(|name| frame.position(name))
+    else {
+        return Vec::new();
+    };
+    let mut lines = Vec::new();
+    for rows in frame.rows.chunk_by(|one, other| one[run + 1..seed] == other[run + 1..seed]) {
+        let setting = |at: usize| format!(" {}={}", frame.columns[at].name, text(&rows[0][at]));
+        let settings: String = (run + 1..seed).map(setting).collect();
+        let mut runs: BTreeMap<&str, usize> = BTreeMap::new();
+        for sentence in rows.iter().filter_map(|row| row[missed].as_str()).flat_map(|cell| cell.split(" | "))
+        {
+            *runs.entry(sentence).or_default() += 1;
+        }
+        let line = |(sentence, runs)| {
+            format!("missed fault  in {runs} of {} runs{settings}: {sentence}", rows.len())
+        };
+        lines.extend(runs.into_iter().map(line));
+    }
+    lines
 }
 
 fn percent(part: Option<f64>) -> String {

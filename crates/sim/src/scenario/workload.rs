@@ -1,9 +1,11 @@
 //! Defines the workload of a scenario: what the clients do, to which keys, and how often.
 
 mod file;
+mod requests;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::requests::RequestMix;
 use super::checks::check_range;
 use super::{Latency, Probability};
 
@@ -38,6 +40,8 @@ pub struct WorkloadSpec {
     pub crash: Probability,
     /// The time between the crash of a client and its restart.
     pub restart_after: Latency,
+    /// Requests with timeouts of their own, with ids that collide, or with wrong contexts.
+    pub requests: RequestMix,
 }
 
 /// The kind of a workload. `read` is the probability that a visit only reads, and `remove` that it removes something.
@@ -205,12 +209,19 @@ impl WorkloadSpec {
             ArrivalSpec::Open { .. } => {}
         }
         self.restart_after.check(&format!("{section}.restart_after"))?;
+        if let Some(timeout) = &self.requests.timeout {
+            timeout.check(&format!("{section}.requests.timeout"))?;
+        }
         if let Some((key, message)) = self.popularity.as_ref().and_then(PopularitySpec::problem) {
             return wrong(&format!("popularity.{key}"), message);
         }
         match self.kind {
             KindSpec::DataTypes { .. } if self.delete.value() > 0.0 => {
                 wrong("delete", format!("{}; allowed: only 0 for data types", self.delete.value()))
+            }
+            KindSpec::DataTypes { .. } if self.requests.blind_delete.value() > 0.0 => {
+                let given = self.requests.blind_delete.value();
+                wrong("requests.blind_delete", format!("{given}; allowed: only 0 for data types"))
             }
             KindSpec::Ycsb { scan_max: 0, .. } => wrong("scan_max", "0; allowed: 1 or more".into()),
             _ => Ok(()),

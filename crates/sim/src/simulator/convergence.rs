@@ -4,15 +4,13 @@ use std::collections::BTreeSet;
 use std::iter;
 use std::time::Duration;
 
-use cartwheel_check::WriteId;
-use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::ClusterDigest;
 use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
-use cartwheel_core::version::Siblings;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::{Key, Status};
 
 use super::{Event, Process, Simulator};
-use crate::scenario::KindSpec;
 use crate::views::words::seconds;
 
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,26 +47,15 @@ impl Simulator<'_> {
         }
     }
 
-    /// Requires the same versions on all homes of every key.
-    ///
-    /// For plain values, versions of the same writes are enough. A request that was executed twice can make two.
     pub(super) fn homes_agree(&self) -> bool {
-        if !self.scenario.cluster.converges() {
-            return true;
-        }
-        let has_plain_values = !matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. });
-        let truth = self.clients.truth();
-        let writes = |state: &Siblings| truth.of_siblings(state).collect::<BTreeSet<WriteId>>();
-        self.homes_have_same(Siblings::is_same_set)
-            || has_plain_values && self.homes_have_same(|one, other| writes(one) == writes(other))
+        let ring = self.latest_ring();
+        !self.scenario.cluster.converges()
+            || self.clients.keys().iter().all(|key| self.homes_agree_on(&ring, key))
     }
 
-    fn homes_have_same(&self, is_same: impl Fn(&Siblings, &Siblings) -> bool) -> bool {
-        let ring = self.latest_ring();
-        self.clients.keys().iter().all(|key| {
-            let mut states = self.home_states(&ring, key).map(|(_, state)| state);
-            states.next().is_none_or(|first| states.all(|state| is_same(first, state)))
-        })
+    pub(super) fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
+        let mut states = self.home_states(ring, key).map(|(_, state)| state);
+        states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
     }
 
     /// Describes everything that must end before the cluster can have converged, in a few words each.

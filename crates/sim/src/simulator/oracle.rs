@@ -34,6 +34,7 @@ mod stale_reads;
 #[cfg(test)]
 mod test_history;
 mod trees;
+mod updates;
 mod version_drops;
 
 use std::borrow::Cow;
@@ -44,9 +45,9 @@ use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
+use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
-use cartwheel_core::version::{Policy, Siblings, Version};
+use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
 
 pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
@@ -56,9 +57,9 @@ pub(crate) use findings::Findings;
 use self::at_rest::RestOracle;
 use self::contexts::ContextOracle;
 use self::data_types::DataTypeOracle;
-use self::dots::{DotOracle, IssuedDot};
+use self::dots::DotOracle;
 use self::durable::Claim;
-use self::handoff::{HandoffOracle, Removal};
+use self::handoff::HandoffOracle;
 use self::hints::{DeliveryLimit, HintOracle};
 use self::hints_suffice::HintsSufficeOracle;
 use self::listing::ListingOracle;
@@ -242,15 +243,19 @@ impl Oracle {
         self.is_serving_peer = false;
         match input {
             Input::Client(request) => {
-                self.quorums.on_request(snapshot, node, request);
+                let id = match &request.op {
+                    ClientOp::Put { value, .. } => snapshot.truth.own_request(request.request, value),
+                    _ => request.request,
+                };
+                self.quorums.on_request(snapshot, node, id, request);
                 self.contexts.on_request(node, request.call, &request.key);
                 if let ClientOp::Get(_) = &request.op {
                     self.regular_reads.on_get(snapshot.at_ns, node, request.call, &request.key);
                     self.stale_reads.on_get((node, request.call), &request.key);
                     self.overlap.on_get(snapshot, node, request.call, &request.key);
                 } else {
-                    self.once_per_request.on_client_request(node, request.request);
-                    self.overlap.on_put(snapshot, node, request.request);
+                    self.once_per_request.on_client_request(node, id);
+                    self.overlap.on_put(snapshot, node, id);
                 }
             }
             Input::Peer { from, message: Message::Replica(message) } => {
@@ -263,10 +268,11 @@ impl Oracle {
             Input::Peer { message, .. } => {
                 self.is_serving_peer = true;
                 if let Message::Forward(
-                    ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. },
+                    ForwardMessage::Request { request, value, .. }
+                    | ForwardMessage::Offer { request, value, .. },
                 ) = message
                 {
-                    self.overlap.on_put(snapshot, node, *request);
+                    self.overlap.on_put(snapshot, node, own_request(snapshot.truth, *request, value));
                 }
             }
             Input::Storage(StorageCompletion::Read { ticket, result }) => {
@@ -326,14 +332,15 @@ impl Oracle {
                 to,
                 message:
                     Message::Forward(
-                        ForwardMessage::Request { op, request, key, needs, .. }
-                        | ForwardMessage::Offer { op, request, key, needs, .. },
+                        ForwardMessage::Request { op, request, key, value, needs, .. }
+                        | ForwardMessage::Offer { op, request, key, value, needs, .. },
                     ),
             } => {
                 let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
-                self.once_per_request.on_forward(node, *to, *request);
-                let put = PendingPut { at_ns: snapshot.at_ns, request: *request, key: key.clone(), needs };
+                let request = own_request(snapshot.truth, *request, value);
+                self.once_per_request.on_forward(node, *to, request);
+                let put = PendingPut { at_ns: snapshot.at_ns, request, key: key.clone(), needs };
                 self.quorums.on_forward(node, *op, put);
             }
             Output::Send {
@@ -410,138 +417,6 @@ impl Oracle {
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }
 
-    /// The simulator calls this after a disk has applied an update. Here, `node` is counted from 0.
-    pub fn on_update(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: u32,
-        key: &Key,
-        update: &Update,
-        before: &Siblings,
-        change: &Change,
-    ) {
-        match update {
-            Update::Coordinate { write, past_entries_max, .. } => {
-                self.on_coordinated(snapshot, node + 1, key, write, before, change);
-                let entries_max = *past_entries_max as usize;
-                self.siblings.on_coordinated(
-                    &self.contexts,
-                    key,
-                    (&write.context.0, entries_max),
-                    before,
-                    change,
-                );
-            }
-            Update::CoordinateWithin { coordinate, .. } => {
-                return self.on_update(snapshot, node, key, coordinate, before, change);
-            }
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
-                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
-                self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
-                let states = (siblings, &change.siblings);
-                let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-                let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
-                reaped.on_merge(snapshot, name(node), key, states, may_return, findings);
-            }
-            Update::Settle { home, delivered, settled } => {
-                let is_gone =
-                    *settled == LastHintAction::DropRecord && snapshot.disk(name(node)).read(key).is_empty();
-                if before.digest() == *delivered {
-                    let removal = (Removal { node: name(node), key, state: before }, is_gone);
-                    let (losses, findings) = (&self.known.losses, &mut self.findings);
-                    self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
-                }
-                if is_gone {
-                    self.known.losses.on_copy_dropped(snapshot.at_ns, name(node), key);
-                    self.regular_reads.on_copy_lost(name(node), Some(key));
-                }
-            }
-            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: name(node), key, state: before }),
-            Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
-        }
-        if self.findings.one_value.period(key).is_some() {
-            let incoming_writes =
-                incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
-            self.undo.on_update(
-                (snapshot, node + 1),
-                key,
-                incoming_writes,
-                &change.siblings,
-                &mut self.findings,
-            );
-        }
-        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key).is_found());
-        let is_done_twice = |version: &Version| self.once_per_request.is_excused(version.request);
-        let states = (before, &change.siblings);
-        self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);
-    }
-
-    fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
-        let Removal { node, key, state } = removal;
-        let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
-        if is_home && !state.is_found() {
-            let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-            HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
-            self.known.reaped_tombstones.on_reaped(snapshot, key, state);
-        } else {
-            self.handoff.on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
-            self.regular_reads.on_copy_lost(node, Some(key));
-        }
-        self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
-    }
-
-    fn on_coordinated(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        node: u32,
-        key: &Key,
-        write: &Write,
-        before: &Siblings,
-        change: &Change,
-    ) {
-        let Some(dot) = change.dot else { return };
-        let has_version = |state: &Siblings| state.versions().iter().any(|version| version.dot == dot);
-        // A state contains the complete history of each actor: with a dot, it has seen all earlier dots of the actor.
-        let was_known = before.counter(dot.actor) >= dot.counter;
-        let is_new = !was_known || (has_version(&change.siblings) && !has_version(before));
-        if !is_new {
-            return;
-        }
-        let held = before.by_request(write.request).map(|version| version.dot);
-        let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request: write.request };
-        self.dots.on_dot_issued(issued, &mut self.findings);
-        let id = snapshot.truth.of_request(write.request);
-        if let Some(id) = id {
-            self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
-        }
-        let keeps_one_value = self.findings.one_value.period(key).is_some();
-        let is_forgotten = |since_ns| {
-            self.known.losses.is_lost_since(since_ns, name(node - 1), key)
-                || self.known.losses.is_dropped_since(since_ns, name(node - 1), key)
-                || id.is_some_and(|id| self.siblings.may_return(id))
-                || keeps_one_value
-        };
-        let is_repeated = snapshot.truth.is_repeated(write.request);
-        self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
-        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
-        let (past, request) = (write.context.0.clone(), write.request);
-        let raw = match (&write.value, version) {
-            (WriteContent::Value(value), _) => {
-                Version { dot, past, request, written_at: write.written_at, value: value.clone() }
-            }
-            // A change of a data type replaces the value that the coordinator holds, even an unseen one.
-            (WriteContent::Changed(_), Some(version)) => {
-                self.data_types.on_dot_issued(request, dot);
-                version.clone()
-            }
-            (WriteContent::Changed(_), None) => return,
-        };
-        if let Some(id) = id {
-            self.requests.insert(id, request);
-        }
-        self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
-    }
-
     /// Inspects the disks if an inspection is due: all disks for hints, and the next disk for its hash trees. It
     /// returns whether an inspection was due.
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>) -> bool {
@@ -565,14 +440,8 @@ impl Oracle {
     }
 }
 
-fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
-    match update {
-        Update::Coordinate { write, .. } => truth.of_request(write.request).into_iter().collect(),
-        Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
-            truth.of_siblings(siblings).collect()
-        }
-        _ => Vec::new(),
-    }
+fn own_request(truth: &Truth, sent: RequestId, content: &WriteContent) -> RequestId {
+    if let WriteContent::Value(value) = content { truth.own_request(sent, value) } else { sent }
 }
 
 /// A superseded write may return if its client has repeated it and it was done twice, or if its dot was pruned.

@@ -2,10 +2,10 @@
 
 mod judges;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use cartwheel_check::{Copies, Copy, Outcome, Verdict, diverged};
+use cartwheel_check::{Copies, Copy, DivergedKey, Outcome, Verdict};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
@@ -56,9 +56,7 @@ impl Simulator<'_> {
         let history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
         let mut verdict =
             self.oracle.check_history(&history, &self.copies(self.scenario.cluster.converges()));
-        if !self.scenario.cluster.converges() {
-            verdict.diverged = diverged(&self.copies(true));
-        }
+        verdict.diverged = self.diverged_keys();
         let replacement = |lost| self.oracle.version_drops.replacement(lost);
         let one_value_since =
             |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
@@ -83,6 +81,19 @@ impl Simulator<'_> {
         verdict
     }
 
+    /// Two homes also differ if they hold different versions of the same write.
+    fn diverged_keys(&self) -> Vec<DivergedKey> {
+        let ring = self.latest_ring();
+        let keys = self.clients.keys().iter().filter(|key| !self.homes_agree_on(&ring, key));
+        let names: BTreeSet<String> = keys.map(Key::to_string).collect();
+        let copies = if names.is_empty() { Copies::new() } else { self.copies(true) };
+        copies
+            .into_iter()
+            .filter(|(key, _)| names.contains(key))
+            .map(|(key, copies)| DivergedKey { key, copies })
+            .collect()
+    }
+
     fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
         self.rollbacks.iter().map(|rollback| rollback.copied_ns..=rollback.at_ns).collect()
     }
@@ -92,7 +103,7 @@ impl Simulator<'_> {
         let unread = (unread > 0).then(|| format!("{unread} keys cannot be read"));
         let mut work: Vec<String> = if self.converged { Vec::new() } else { self.pending_work().collect() };
         if work.is_empty() && !self.converged && self.homes_agree() {
-            work.push("the cluster was not idle for long enough to list its keys".into());
+            work.push("no check found the cluster idle, with all its listings done".into());
         }
         work.extend(unread);
         work

@@ -7,6 +7,7 @@ mod arrivals;
 pub(crate) mod changes;
 mod client;
 mod clients;
+mod contexts;
 mod keyspace;
 mod kind;
 mod log;

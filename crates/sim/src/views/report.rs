@@ -6,7 +6,8 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use cartwheel_check::{DivergedKey, Guarantee, Judgement, Ruling, Verdict};
+use cartwheel_check::{DivergedKey, Verdict};
+pub use cartwheel_check::{Exemption, Guarantee, Judgement, Ruling};
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::requests::{Failures, Quantiles, Requests};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ArrivalSpec, KindSpec, Mix, PopularitySpec, TypeSpec, WorkloadSpec};
+use super::{ArrivalSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, WorkloadSpec};
 use crate::scenario::{Latency, Probability, Span, count};
 
 /// Defines a section for each kind of workload: its type, its word for keys, and its specific settings.
@@ -43,6 +43,8 @@ macro_rules! sections {
                 crash: Probability,
                 #[serde(default = "default_restart_after")]
                 restart_after: Latency,
+                #[serde(default, skip_serializing_if = "RequestMix::is_default")]
+                requests: RequestMix,
             }
         )*
 
@@ -63,6 +65,7 @@ macro_rules! sections {
                         retries: section.retries,
                         crash: section.crash,
                         restart_after: section.restart_after,
+                        requests: section.requests,
                         kind: KindSpec::$kind { $($specific: section.$specific),* },
                     }),)*
                 }
@@ -90,6 +93,7 @@ macro_rules! sections {
                         retries: spec.retries,
                         crash: spec.crash,
                         restart_after: spec.restart_after,
+                        requests: spec.requests,
                     }),)*
                 }
             }

@@ -39,7 +39,7 @@ impl UndoOracle {
         let truth = snapshot.truth;
         let latest = after.visible(Policy::OneValue);
         let Some(shown) = latest.versions().first() else { return };
-        let Some(winner) = truth.of_version(shown).filter(|_| !truth.is_repeated(shown.request)) else {
+        let Some(winner) = truth.of_version(shown).filter(|winner| !truth.is_write_repeated(*winner)) else {
             return;
         };
         findings.count(Promise::NoUndo, 1);

@@ -71,7 +71,14 @@ pub struct QuorumOracle {
 }
 
 impl QuorumOracle {
-    pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
+    /// `id` is the id that only this request has.
+    pub fn on_request(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        id: RequestId,
+        request: &ClientRequest,
+    ) {
         let (at_ns, key) = (snapshot.at_ns, request.key.clone());
         let Some(props) = snapshot.status(node).map(|status| status.effective_props_of_key(&key)) else {
             return;
@@ -81,9 +88,8 @@ impl QuorumOracle {
             ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
                 let needs =
                     quorum_needs(n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy);
-                self.first_received.get_or_insert_with(request.request, || (at_ns, needs.total));
-                self.puts
-                    .insert((node, request.call), PendingPut { at_ns, request: request.request, key, needs });
+                self.first_received.get_or_insert_with(id, || (at_ns, needs.total));
+                self.puts.insert((node, request.call), PendingPut { at_ns, request: id, key, needs });
             }
             ClientOp::Get(options) => {
                 let ReadOptions { r, pr, sloppy, notfound_ok, .. } = *options;

@@ -5,6 +5,7 @@ mod bucket_replicas;
 mod listings;
 mod one_value;
 mod properties;
+mod requests;
 mod resurrections;
 mod shapes;
 
@@ -12,7 +13,8 @@ use cartwheel_core::Quorum;
 
 use crate::scenario::{
     ArrivalSpec, ClockSpec, ClusterSpec, DiskSpec, ExpectSpec, Fault, KindSpec, Latency, Mix, NemesisSpec,
-    NetworkSpec, PopularitySpec, Probability, QuorumSpec, Scenario, Span, TargetSpec, TypeSpec, WorkloadSpec,
+    NetworkSpec, PopularitySpec, Probability, QuorumSpec, RequestMix, Scenario, Span, TargetSpec, TypeSpec,
+    WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Stream, Streams};
 
@@ -98,6 +100,7 @@ pub fn scenario(seed: u64) -> Scenario {
     properties::draw(stream, &mut scenario);
     shapes::draw(stream, &mut scenario);
     draw_size_limits(stream, &mut scenario);
+    requests::draw(stream, &mut scenario);
     scenario
 }
 
@@ -180,6 +183,7 @@ fn use_data_types(scenario: &mut Scenario, of: TypeSpec) {
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
         delete: Probability::default(),
+        requests: RequestMix { blind_delete: Probability::default(), ..scenario.workload.requests.clone() },
         retries: scenario.workload.retries + 1,
         ..scenario.workload.clone()
     };
@@ -286,6 +290,7 @@ fn workload(stream: &mut Stream) -> WorkloadSpec {
         buckets: 1,
         retries: stream.below(3) as u32,
         popularity: None,
+        requests: RequestMix::default(),
         crash: Probability::default(),
         restart_after: Latency::Exponential { min: Span::default(), mean: Span::from_ms(500) },
     }

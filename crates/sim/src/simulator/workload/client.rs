@@ -6,7 +6,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientOp, Key, Quorum};
+use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 
 use super::arrivals::Arrivals;
 use crate::scenario::{CrashSpec, Span, VisitSpec};
@@ -53,6 +53,8 @@ pub struct Client {
     pub plan: Option<VisitSpec>,
     /// The latest state that the client has seen of each key, for workloads that update without reading first.
     pub memory: BTreeMap<usize, KeyView>,
+    /// An earlier read of each key with its time, for writes with a stale or a foreign context.
+    pub earlier_reads: BTreeMap<usize, (Answer, u64)>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -67,7 +69,11 @@ pub struct PendingRequest {
     pub key: usize,
     /// The arrival time of the visit, which may be earlier than the first attempt.
     pub began_ns: u64,
+    /// No other request has this id. The nodes get `sent_id`, which other writes may have too.
     pub request: RequestId,
+    pub sent_id: RequestId,
+    /// The read is the second one of a delete without a context, for which one node with the key is enough.
+    pub is_lenient: bool,
     pub attempts: u32,
     /// The time at which the last attempt began.
     pub sent_ns: u64,

@@ -15,7 +15,7 @@ use super::keyspace::Keyspace;
 use super::log::RequestLog;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
-use crate::scenario::{Counter, KindSpec, RequestSpec, VisitAction, VisitSpec, WorkloadSpec};
+use crate::scenario::{ContextSpec, Counter, KindSpec, RequestSpec, VisitAction, VisitSpec, WorkloadSpec};
 use crate::simulator::streams::{Component, Streams};
 use crate::views::report::Requests;
 
@@ -37,6 +37,8 @@ pub struct Clients {
     pub(super) overwrites: BTreeMap<WriteId, u64>,
     history: History,
     pub(crate) log: RequestLog,
+    /// The id under which the latest write was sent.
+    last_write_id: Option<RequestId>,
     gets: Tally,
     puts: Tally,
     counters: BTreeMap<Counter, u64>,
@@ -67,6 +69,7 @@ impl Clients {
             script: script_of(client + 1),
             plan: None,
             memory: BTreeMap::new(),
+            earlier_reads: BTreeMap::new(),
         };
         Self {
             log: RequestLog::new(&spec.kind, &keyspace),
@@ -79,6 +82,7 @@ impl Clients {
             truth: Truth::default(),
             overwrites: BTreeMap::new(),
             history: History::default(),
+            last_write_id: None,
             gets: Tally::default(),
             puts: Tally::default(),
             counters: BTreeMap::new(),
@@ -252,12 +256,17 @@ impl Clients {
         action: Action,
         request: RequestSpec,
     ) -> OutgoingRequest {
-        let RequestSpec { node, strict, primary, crash } = request;
+        let RequestSpec { node, strict, primary, crash, timeout, reuse_id } = request;
         let request = self.next_request(client);
+        let mut sent_id = request;
         let state = &mut self.clients[client];
         state.requests += 1;
         if let Action::Writing(write) = &action {
             self.truth.set_request(write.id, request);
+            // Only a value tells the oracles which write it belongs to, so a tombstone keeps an id of its own.
+            sent_id =
+                self.last_write_id.filter(|_| reuse_id && write.value != Value::Tombstone).unwrap_or(request);
+            self.last_write_id = Some(sent_id);
             let change =
                 if write.value == Value::Tombstone { check::Change::Delete } else { check::Change::Put };
             self.log.begin_write(client, key, write.id, change, write.seen.writes.iter().copied().collect());
@@ -269,7 +278,9 @@ impl Clients {
             request,
             attempts: 1,
             sent_ns,
-            timeout: None,
+            timeout,
+            sent_id,
+            is_lenient: false,
             node: node as usize - 1,
             maybe_done: false,
             action,
@@ -306,13 +317,14 @@ impl Clients {
     /// Returns the request that `client` sends now, for the first attempt or for a retry.
     pub fn ask(&self, client: usize) -> OutgoingRequest {
         let pending = self.clients[client].pending.as_ref().expect("a client asks during a visit");
-        let PendingRequest { node, request, sloppy, primary, timeout, .. } = *pending;
+        let PendingRequest { node, sent_id: request, sloppy, primary, timeout, is_lenient, .. } = *pending;
         let write_options = WriteOptions { sloppy, pw: primary, ..WriteOptions::default() };
         let op = match &pending.action {
             Action::Reading { .. } => ClientOp::Get(ReadOptions {
                 sloppy,
                 pr: primary,
-                notfound_ok: Some(primary.is_none()),
+                r: if is_lenient { Quorum::One } else { Quorum::Default },
+                notfound_ok: Some(primary.is_none() && !is_lenient),
                 ..ReadOptions::default()
             }),
             Action::Writing(write) => ClientOp::Put {
@@ -351,7 +363,7 @@ impl Clients {
         self.log.end_write(client);
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
-                return self.continue_after_read(client, key, more, now_ns, read);
+                return self.continue_after_read(client, (key, pending.node), more, now_ns, read);
             }
             (Action::Reading { .. }, Err(_)) => {}
             (Action::Writing(PendingWrite { id, value, seen, what }), _) => {
@@ -380,7 +392,7 @@ impl Clients {
     fn continue_after_read(
         &mut self,
         client: usize,
-        key: usize,
+        (key, node): (usize, usize),
         more: u32,
         now_ns: u64,
         read: &Answer,
@@ -401,24 +413,43 @@ impl Clients {
             }
             self.choose_action(client, VisitAction::Add);
         }
+        let is_blind_delete = self.is_blind_delete(client);
+        if is_blind_delete && !read.siblings.is_found() {
+            return self.end_visit(client, now_ns);
+        }
+        let other = self.choose_other_read(client, key, (read, now_ns));
+        let (read, read_ns) = other.as_ref().map_or((read, now_ns), |(read, at_ns)| (read, *at_ns));
         let action = match self.spec.kind {
             KindSpec::DataTypes { of, .. } => {
                 let request = self.next_request(client);
                 let Some((op, context)) = changes::removal(of, request, read) else {
                     return self.end_visit(client, now_ns);
                 };
-                self.log.begin_change(client, key, request, &op, Some((&read.siblings, now_ns)));
+                self.log.begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
                 Action::Changing { op, context: Some(context) }
             }
             _ => Action::Writing(self.decide(client, key, read)),
         };
-        let request = self.choose_request(client, false);
+        let mut request = self.choose_request(client, false);
+        if is_blind_delete {
+            request.node = node as u32 + 1;
+        }
         NextStep::Ask(self.start_request(client, key, (now_ns, now_ns), action, request))
+    }
+
+    fn is_blind_delete(&self, client: usize) -> bool {
+        self.clients[client].plan.as_ref().is_some_and(|plan| plan.context == ContextSpec::None)
     }
 
     /// Retries the request at the next node, or gives up.
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
+        let may_be_lenient = self.is_blind_delete(client)
+            && matches!(failure, AttemptFailure::Error(ClientError::QuorumUnmet { got: 1.., .. }));
         let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
+        if may_be_lenient && !pending.is_lenient && matches!(pending.action, Action::Reading { .. }) {
+            pending.is_lenient = true;
+            return NextStep::Ask(self.ask(client));
+        }
         pending.maybe_done |= failure.is_maybe_done();
         self.log.end_attempt(
             client,

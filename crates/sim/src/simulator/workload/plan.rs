@@ -1,7 +1,8 @@
 //! Determines what each visit does, at random or by the scenario. Choices are recorded, to write out the run.
 
 use super::clients::Clients;
-use crate::scenario::{CrashSpec, Latency, RequestSpec, Span, VisitAction, VisitSpec};
+use super::contexts::happens;
+use crate::scenario::{ContextSpec, CrashSpec, Latency, RequestSpec, Span, VisitAction, VisitSpec};
 
 /// The time between a request and the crash of its client, if the client crashes.
 const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
@@ -11,6 +12,10 @@ impl Clients {
     pub(super) fn draw_visit(&mut self, client: usize, now_ns: u64) -> VisitSpec {
         let stream = &mut self.clients[client].stream;
         let mut key = self.keyspace.choose(stream);
+        if happens(stream, self.spec.requests.blind_delete) {
+            let delete = plain_visit(client, now_ns, key as u32, VisitAction::Delete);
+            return VisitSpec { context: ContextSpec::None, ..delete };
+        }
         let intent = self.spec.kind.intent(self.spec.delete, stream);
         if intent.inserts {
             key = self.keyspace.insert();
@@ -29,7 +34,7 @@ impl Clients {
     /// Returns what the visit of `client` does: what the scenario lists, or else `drawn`.
     pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
         let Some(plan) = &mut self.clients[client].plan else { return drawn };
-        if !self.scripted && plan.does.reads_first() {
+        if !self.scripted && plan.does.reads_first() && plan.context != ContextSpec::None {
             plan.does = drawn;
         }
         plan.does
@@ -63,7 +68,10 @@ impl Clients {
             lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
             node: state.outages.index(self.nodes) as u32 + 1,
         });
-        let drawn = RequestSpec { node, strict, primary, crash };
+        let mix = &self.spec.requests;
+        let timeout = mix.timeout.as_ref().map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
+        let reuse_id = !is_read && happens(&mut state.stream, mix.reuse_id);
+        let drawn = RequestSpec { node, strict, primary, crash, timeout, reuse_id };
         if let Some(plan) = plan {
             *(if is_read { &mut plan.read } else { &mut plan.write }) = Some(drawn);
         }
@@ -81,5 +89,15 @@ impl Clients {
 
 fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
     let (at, client) = (Span::from_ns(now_ns), client as u32 + 1);
-    VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read: None, write: None }
+    VisitSpec {
+        at,
+        client,
+        cart: key,
+        does,
+        item: 0,
+        reads: 1,
+        context: ContextSpec::Read,
+        read: None,
+        write: None,
+    }
 }

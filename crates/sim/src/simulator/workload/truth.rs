@@ -36,6 +36,7 @@ struct WriteRecord {
     /// The write itself, and everything that its client had seen, directly or through other writes.
     known_writes: WriteSet,
     deletes: bool,
+    request: Option<RequestId>,
     client: usize,
     /// The number of acknowledged writes of the same client to the same key when this write began.
     follows: usize,
@@ -127,8 +128,17 @@ impl Truth {
         of_key.push(id);
         let mut known_writes = self.known_to(seen.iter().copied());
         known_writes.insert(place);
-        let (client, follows, acknowledged) = (0, 0, None);
-        self.writes.push(WriteRecord { key, place, known_writes, deletes, client, follows, acknowledged });
+        let (request, client, follows, acknowledged) = (None, 0, 0, None);
+        self.writes.push(WriteRecord {
+            key,
+            place,
+            known_writes,
+            deletes,
+            request,
+            client,
+            follows,
+            acknowledged,
+        });
         id
     }
 
@@ -166,6 +176,20 @@ impl Truth {
     /// `request` carries the write `id` in all its attempts.
     pub fn set_request(&mut self, id: WriteId, request: RequestId) {
         self.by_request.insert(request, id);
+        if let Some(record) = Self::index(id).and_then(|at| self.writes.get_mut(at)) {
+            record.request = Some(request);
+        }
+    }
+
+    /// Returns whether the client of `write` has sent it again after an attempt that may have been done.
+    pub fn is_write_repeated(&self, write: WriteId) -> bool {
+        self.get(write).and_then(|write| write.request).is_some_and(|request| self.is_repeated(request))
+    }
+
+    /// Returns the id that only the write of `value` has. Its client may have sent it under the id of another write.
+    pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {
+        let Value::Data(bytes) = value else { return sent };
+        self.of_value(bytes).and_then(|write| self.get(write)?.request).unwrap_or(sent)
     }
 
     pub fn of_request(&self, request: RequestId) -> Option<WriteId> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use cartwheel_check::DivergedKey;
+use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use serde::Serialize;
@@ -185,6 +185,10 @@ pub struct PageHead {
     pub verdict: String,
     /// The verdict in one sentence, without the full stop.
     pub summary: String,
+    /// Each guarantee in the words of the README, its ruling, and the colour for that: `green`, `red` or none.
+    pub guarantees: Vec<(String, String, String)>,
+    /// What limits the verdict, grouped under titles: exemptions, oracles without a case, and faults that never struck.
+    pub notes: Vec<(String, Vec<String>)>,
     /// Problems and other findings, grouped under titles.
     pub findings: Vec<(String, Vec<String>)>,
     pub kept: Vec<String>,
@@ -203,10 +207,13 @@ impl PageHead {
             title: report.scenario.clone(),
             about: scenario.about.trim().to_owned(),
             facts: format!(
-                "seed {seed} · {flaw}{end} simulated · {shown} events shown · trace digest {digest}"
+                "seed {seed} · {flaw}{end} simulated · {shown} events shown · trace digest {digest} · build {}",
+                report.build
             ),
             verdict: report.verdict.clone(),
             summary: report.summary(),
+            guarantees: report.judgement.guarantees.iter().map(guarantee).collect(),
+            notes: notes(report),
             findings: findings(report),
             kept: report.kept_promises(),
             expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
@@ -262,8 +269,35 @@ pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String>
     Ok(serde_json::to_string(&data)?.replace("</", "<\\/").replace("<!--", "<\\u0021--"))
 }
 
+fn guarantee((guarantee, ruling): (&Guarantee, &Ruling)) -> (String, String, String) {
+    let colour = match ruling {
+        Ruling::Held { .. } => "green",
+        Ruling::Broken { .. } => "red",
+        Ruling::NotChecked { .. } => "",
+    };
+    (guarantee.words().into(), ruling.to_string(), colour.into())
+}
+
+fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
+    let exemptions =
+        report.judgement.exemptions.iter().map(|(it, uses)| format!("{}: {uses} times", it.limit()));
+    let notes = [
+        ("Exemptions used", exemptions.collect()),
+        ("Not checked", report.unchecked_oracles()),
+        ("Faults that never struck", report.missed_faults.clone()),
+    ];
+    notes
+        .into_iter()
+        .filter(|(_, lines)| !lines.is_empty())
+        .map(|(title, lines)| (title.into(), lines))
+        .collect()
+}
+
 fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
-    let mut found = vec![(format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone())];
+    let broken =
+        report.judgement.broken().map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
+    let mut found: Vec<(String, Vec<String>)> = broken.collect();
+    found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
     for (promise, broken) in report.promises.iter().filter(|(_, broken)| broken.count > 0) {
         found.push((format!("{promise}: broken {} times", broken.count), broken.examples.clone()));
     }

@@ -30,12 +30,17 @@ function showHeader() {
 
 function showVerdicts() {
   const place = document.getElementById("verdicts");
+  if (data.guarantees.length) place.append(element("h3", {}, "Guarantees"), element("ul", {}, ...data.guarantees.map(([words, ruling, colour]) =>
+    element("li", {}, words + ": ", element("span", { class: colour }, ruling)))));
   place.append(element("h3", {}, "Verdict: ", element("span", { class: data.verdict }, data.verdict)), element("p", {}, data.summary + "."));
   for (const [title, findings] of data.findings) {
     place.append(element("h3", { class: "red" }, title), element("ul", {}, ...findings.map((finding) => element("li", {}, ...addLinks(finding)))));
   }
   const kept = data.kept.join(", ");
   if (kept) place.append(element("h3", {}, "Promises kept"), element("p", {}, kept));
+  for (const [title, lines] of data.notes) {
+    place.append(element("h3", {}, title), element("ul", {}, ...lines.map((line) => element("li", {}, line))));
+  }
   // Omit the promises that were kept, because they are listed above.
   const expected = data.expectations.filter(([what, holds]) => !holds || !what.includes(" broken: 0"));
   if (expected.length) place.append(element("h3", {}, "Expected"), element("ul", {}, ...expected.map(([what, holds]) =>

@@ -1,0 +1,115 @@
+//! Records when nodes and links were out of order, for the judge of the guarantee that writes succeed.
+
+use std::ops::RangeInclusive;
+
+use cartwheel_check::{Delays, Outage, Part};
+use cartwheel_sim::Scenario;
+use cartwheel_sim::scenario::Fault;
+
+use crate::link_faults::{Link, LinkFault};
+
+/// All nodes share one machine with other work, so a write may take this long without any fault.
+const WRITE_NS: u64 = 2_000_000_000;
+/// A TCP connection waits longer and longer between its attempts, so it can stay silent this long after a fault.
+const RECOVERY_NS: u64 = 10_000_000_000;
+
+/// Nodes are counted from 1 here.
+#[derive(Debug, Default)]
+pub struct OutageLog {
+    outages: Vec<Outage>,
+    /// The nodes whose fault has ended, each with the time of that end. A node may need long to start.
+    returns: Vec<(u32, u64)>,
+}
+
+impl OutageLog {
+    /// `fault` was injected during `injection`. Faults of links and repeated faults are recorded by their parts.
+    pub fn on_fault(&mut self, fault: &Fault, injection: &RangeInclusive<u64>) {
+        let (began_ns, struck_ns) = (*injection.start(), *injection.end());
+        let mut add =
+            |node, period, is_total| self.outages.push(Outage { part: Part::Node(node), period, is_total });
+        match *fault {
+            Fault::Crash { node, lasts, .. }
+            | Fault::Kill { node, lasts, .. }
+            | Fault::Restart { node, lasts, .. }
+            | Fault::WipeDisk { node, lasts, .. }
+            | Fault::RestoreDisk { node, lasts, .. }
+            | Fault::Pause { node, lasts, .. }
+            | Fault::Suspend { node, lasts, .. }
+            | Fault::DiskFull { node, lasts, .. } => {
+                let end_ns = began_ns + lasts.ns();
+                add(node, began_ns..=struck_ns, false);
+                add(node, struck_ns..=end_ns.max(struck_ns), !matches!(fault, Fault::DiskFull { .. }));
+                self.returns.push((node, end_ns.max(struck_ns)));
+            }
+            // Nobody outside knows the moment at which such a node begins or ceases to be a member.
+            Fault::Join { node, .. } | Fault::Leave { node, .. } | Fault::Remove { node, .. } => {
+                add(node, began_ns..=u64::MAX, false);
+            }
+            Fault::Replace { node, with, .. } => {
+                [node, with].into_iter().for_each(|it| add(it, began_ns..=u64::MAX, false))
+            }
+            _ => {}
+        }
+    }
+
+    pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, period: &RangeInclusive<u64>) {
+        let is_total = matches!(fault, LinkFault::Cut);
+        let outage = |(from, to): &Link| Outage {
+            part: Part::Link(from + 1, to + 1),
+            period: period.clone(),
+            is_total,
+        };
+        self.outages.extend(links.iter().map(outage));
+    }
+
+    /// `successes` has the node and the time of each request that succeeded. A node is back with its first success.
+    pub fn outages(&self, scenario: &Scenario, successes: &[(u32, u64)]) -> Vec<Outage> {
+        let starting = self.returns.iter().map(|&(node, end_ns)| {
+            let later = successes.iter().filter(|(at, ns)| *at == node && *ns > end_ns).map(|(_, ns)| *ns);
+            Outage {
+                part: Part::Node(node),
+                period: end_ns..=later.min().unwrap_or(u64::MAX),
+                is_total: false,
+            }
+        });
+        let spares = (1..=scenario.cluster.spares)
+            .map(|spare| Part::Node(scenario.cluster.nodes + spare))
+            .map(|part| {
+                let used_ns = self
+                    .outages
+                    .iter()
+                    .filter(|outage| outage.part == part)
+                    .map(|outage| *outage.period.start());
+                Outage { part, period: 0..=used_ns.min().unwrap_or(u64::MAX), is_total: true }
+            });
+        self.outages.iter().cloned().chain(starting).chain(spares).collect()
+    }
+}
+
+pub fn delays(scenario: &Scenario) -> Delays {
+    let cluster = &scenario.cluster;
+    Delays {
+        write_ns: WRITE_NS,
+        try_ns: 2 * cluster.replica_timeout.ns(),
+        detection_ns: u64::from(cluster.nodes + cluster.spares + 10) * cluster.swim_interval.ns(),
+        recovery_ns: RECOVERY_NS,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_sim::scenario::Span;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_was_killed_is_back_with_its_first_success() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../sim-scenarios/shopping-cart.toml");
+        let scenario = Scenario::load(path.as_ref()).expect("a scenario");
+        let mut log = OutageLog::default();
+        log.on_fault(&Fault::Kill { at: Span::default(), lasts: Span::from_ns(50), node: 2 }, &(10..=12));
+        let outages = log.outages(&scenario, &[(2, 5), (1, 70), (2, 90), (2, 80)]);
+        let periods: Vec<_> = outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        assert_eq!(periods, [(10..=12, false), (12..=60, true), (60..=80, false)]);
+    }
+}

@@ -1,0 +1,161 @@
+//! Passes the updates of disks on to the oracles.
+
+use cartwheel_check::WriteId;
+use cartwheel_core::Key;
+use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
+use cartwheel_core::version::{Siblings, Version};
+
+use super::dots::IssuedDot;
+use super::handoff::{HandoffOracle, Removal};
+use super::{ClusterSnapshot, Oracle, may_return, name, own_request};
+use crate::simulator::workload::Truth;
+
+impl Oracle {
+    /// The simulator calls this after a disk has applied an update. Here, `node` is counted from 0.
+    pub fn on_update(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: u32,
+        key: &Key,
+        update: &Update,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        match update {
+            Update::Coordinate { write, past_entries_max, .. } => {
+                self.on_coordinated(snapshot, node + 1, key, write, before, change);
+                let entries_max = *past_entries_max as usize;
+                self.siblings.on_coordinated(
+                    &self.contexts,
+                    key,
+                    (&write.context.0, entries_max),
+                    before,
+                    change,
+                );
+            }
+            Update::CoordinateWithin { coordinate, .. } => {
+                return self.on_update(snapshot, node, key, coordinate, before, change);
+            }
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
+                self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
+                let states = (siblings, &change.siblings);
+                let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+                let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
+                reaped.on_merge(snapshot, name(node), key, states, may_return, findings);
+            }
+            Update::Settle { home, delivered, settled } => {
+                let is_gone =
+                    *settled == LastHintAction::DropRecord && snapshot.disk(name(node)).read(key).is_empty();
+                if before.digest() == *delivered {
+                    let removal = (Removal { node: name(node), key, state: before }, is_gone);
+                    let (losses, findings) = (&self.known.losses, &mut self.findings);
+                    self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
+                }
+                if is_gone {
+                    self.known.losses.on_copy_dropped(snapshot.at_ns, name(node), key);
+                    self.regular_reads.on_copy_lost(name(node), Some(key));
+                }
+            }
+            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: name(node), key, state: before }),
+            Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
+        }
+        if self.findings.one_value.period(key).is_some() {
+            let incoming_writes =
+                incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
+            self.undo.on_update(
+                (snapshot, node + 1),
+                key,
+                incoming_writes,
+                &change.siblings,
+                &mut self.findings,
+            );
+        }
+        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key).is_found());
+        let is_done_twice = |version: &Version| {
+            self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
+        };
+        let states = (before, &change.siblings);
+        self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);
+    }
+
+    fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
+        let Removal { node, key, state } = removal;
+        let is_home = snapshot.ring(node).is_some_and(|ring| ring.is_home(node, key.token(), snapshot.n));
+        if is_home && !state.is_found() {
+            let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+            HandoffOracle::on_reaped(snapshot, removal, may_return, &self.outdated_disks, &mut self.findings);
+            self.known.reaped_tombstones.on_reaped(snapshot, key, state);
+        } else {
+            self.handoff.on_handoff(snapshot, &self.known.losses, removal, &mut self.findings);
+            self.regular_reads.on_copy_lost(node, Some(key));
+        }
+        self.known.losses.on_copy_dropped(snapshot.at_ns, node, key);
+    }
+
+    fn on_coordinated(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: u32,
+        key: &Key,
+        write: &Write,
+        before: &Siblings,
+        change: &Change,
+    ) {
+        let Some(dot) = change.dot else { return };
+        let has_version = |state: &Siblings| state.versions().iter().any(|version| version.dot == dot);
+        // A state contains the complete history of each actor: with a dot, it has seen all earlier dots of the actor.
+        let was_known = before.counter(dot.actor) >= dot.counter;
+        let is_new = !was_known || (has_version(&change.siblings) && !has_version(before));
+        if !is_new {
+            return;
+        }
+        let request = own_request(snapshot.truth, write.request, &write.value);
+        let is_own = |held: &&Version| snapshot.truth.own_request(held.request, &held.value) == request;
+        let held = before.versions().iter().find(is_own).map(|version| version.dot);
+        let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
+        self.dots.on_dot_issued(issued, &mut self.findings);
+        let id = snapshot.truth.of_request(request);
+        if let Some(id) = id {
+            self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
+        }
+        let keeps_one_value = self.findings.one_value.period(key).is_some();
+        let is_forgotten = |since_ns| {
+            self.known.losses.is_lost_since(since_ns, name(node - 1), key)
+                || self.known.losses.is_dropped_since(since_ns, name(node - 1), key)
+                || id.is_some_and(|id| self.siblings.may_return(id))
+                || keeps_one_value
+        };
+        let is_repeated = snapshot.truth.is_repeated(request);
+        self.once_per_request.on_dot_issued(issued, (held, is_repeated), is_forgotten, &mut self.findings);
+        let version = change.siblings.versions().iter().find(|version| version.dot == dot);
+        let past = write.context.0.clone();
+        let raw = match (&write.value, version) {
+            (WriteContent::Value(value), _) => {
+                Version { dot, past, request, written_at: write.written_at, value: value.clone() }
+            }
+            // A change of a data type replaces the value that the coordinator holds, even an unseen one.
+            (WriteContent::Changed(_), Some(version)) => {
+                self.data_types.on_dot_issued(request, dot);
+                version.clone()
+            }
+            (WriteContent::Changed(_), None) => return,
+        };
+        if let Some(id) = id {
+            self.requests.insert(id, request);
+        }
+        self.version_drops.record(snapshot.truth, (snapshot.at_ns, node), before, &[raw], &change.siblings);
+    }
+}
+
+fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
+    match update {
+        Update::Coordinate { write, .. } => {
+            truth.of_request(own_request(truth, write.request, &write.value)).into_iter().collect()
+        }
+        Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
+            truth.of_siblings(siblings).collect()
+        }
+        _ => Vec::new(),
+    }
+}
