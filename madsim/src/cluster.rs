@@ -19,6 +19,7 @@ pub const N: usize = 3;
 const PARTITIONS: u32 = 8;
 /// If the coordinator of a put does not answer within this time, the node asks another one.
 pub const FORWARD_TIMEOUT: Duration = Duration::from_millis(250);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Host {
     pub name: String,
@@ -62,7 +63,7 @@ fn settings(node: usize, nodes: usize, data: &Path, sabotage: Option<PlantedBug>
     file.data = data.join(name(node));
     file.partitions = PARTITIONS;
     for (setting, ms) in [
-        (&mut file.request_timeout_ms, 2_000),
+        (&mut file.request_timeout_ms, REQUEST_TIMEOUT.as_millis() as u64),
         (&mut file.forward_timeout_ms, FORWARD_TIMEOUT.as_millis() as u64),
         (&mut file.probe_interval_ms, 200),
         (&mut file.hint_interval_ms, 300),

@@ -47,6 +47,14 @@ impl Reply {
         let versions = versions(&self.0).unwrap_or_default().into_iter();
         versions.map(|version| String::from_utf8_lossy(&version.value).into_owned()).collect()
     }
+
+    /// Returns a hash of the `ETag` of each of the [values](Self::values).
+    pub fn tags(&self) -> Vec<u64> {
+        let versions = versions(&self.0).unwrap_or_default();
+        let tags =
+            versions.iter().map(|version| version.headers.get("etag").and_then(|tag| tag.to_str().ok()));
+        tags.map(|tag| xxh3_64(tag.unwrap_or_default().trim_matches('"').as_bytes())).collect()
+    }
 }
 
 impl Client {

@@ -13,6 +13,7 @@ pub mod cluster;
 pub mod disks;
 pub mod finale;
 pub mod http;
+pub mod judges;
 pub mod plan;
 pub mod random;
 pub mod run;

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc;
 
+use cartwheel_check::Judgement;
 use cartwheel_madsim::apart;
 use cartwheel_madsim::run::{Outcome, run};
 use cartwheel_node::PlantedBug;
@@ -105,11 +106,12 @@ fn run_and_check(seed: u64, options: &Options) -> io::Result<Outcome> {
 fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)>) -> io::Result<u64> {
     let (mut waiting, mut seed) = (BTreeMap::new(), options.seeds.start);
     let (mut red, mut acked, mut packets) = (0, 0, 0);
-    let mut err = io::stderr();
+    let (mut err, mut judgement) = (io::stderr(), Judgement::default());
     for (finished, outcome) in outcomes {
         waiting.insert(finished, outcome?);
         while let Some(outcome) = waiting.remove(&seed) {
             red += u64::from(!outcome.is_green());
+            judgement.add(&outcome.judgement);
             acked += outcome.acked;
             packets += outcome.packets;
             writeln!(io::stdout(), "{seed} {:016x}", outcome.digest)?;
@@ -123,6 +125,7 @@ fn report(options: &Options, outcomes: mpsc::Receiver<(u64, io::Result<Outcome>)
         }
     }
     let seeds = seed - options.seeds.start;
+    writeln!(err, "{judgement}build         {}", env!("CARGO_PKG_VERSION"))?;
     writeln!(err, "{seeds} seeds, {red} red; {acked} writes acknowledged, {packets} packets")?;
     Ok(red)
 }

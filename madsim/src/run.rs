@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_check::Verdict;
+use cartwheel_check::{Judgement, Verdict};
 use cartwheel_node::PlantedBug;
 use madsim::net::NetSim;
 use madsim::rand::Rng;
@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cluster::{Cluster, data};
 use crate::finale::{Inspector, be_healthy, judge_disks};
+use crate::judges::judge;
 use crate::plan::{Kind, Plan};
 use crate::shop::{Shop, Shopper};
 use crate::trace::{Trace, TraceContent};
@@ -26,6 +27,7 @@ pub struct Outcome {
     pub digest: u64,
     pub acked: u64,
     pub packets: u64,
+    pub judgement: Judgement,
     pub told: TraceContent,
 }
 
@@ -86,13 +88,20 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
         Ok(Err(problem)) => trace.add_problem(problem),
         Err(error) => trace.add_problem(error),
     }
+    let judgement = judge(&plan, &shop);
+    for (guarantee, ruling) in judgement.broken() {
+        ruling
+            .examples()
+            .iter()
+            .for_each(|example| trace.add_problem(format_args!("{guarantee}: {example}")));
+    }
     let packets = NetSim::current().stat().msg_count;
     // This number reveals any difference between two runs: a single random number more or less, for a packet or for the
     // order of the tasks, changes it.
     let luck: u64 = madsim::rand::thread_rng().gen_range(0..=u64::MAX);
     trace.tell(format_args!("{packets} packets; luck {luck:016x}"));
     let (told, acked) = (trace.told().clone(), shop.history().acked().count() as u64);
-    Outcome { digest: told.digest(), acked, packets, told }
+    Outcome { digest: told.digest(), acked, packets, judgement, told }
 }
 
 /// Applies the faults of the plan. Returns when the clients' time is over and all faults have ended.
@@ -126,6 +135,7 @@ async fn end(
     inspector.wait_until_settled().await?;
     trace.tell("settled");
     be_healthy(&mut inspector, &shop, &mut shopper, cluster.hosts.len()).await?;
+    shop.read_finally(&mut shopper).await?;
     judge_disks(&mut cluster, &shop, &trace).await
 }
 

@@ -1,15 +1,17 @@
 //! Simulates clients that fill carts over HTTP, and records the results of their writes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
 
-use cartwheel_check::{History, Operation, Outcome, WriteId};
+use cartwheel_check::{
+    Attempt, Change, Failure, History, KeyHistory, KeyKind, Operation, Outcome, Read, Reading, Write, WriteId,
+};
 
-use crate::cluster::FORWARD_TIMEOUT;
+use crate::cluster::{N, REQUEST_TIMEOUT};
 use crate::http::{Client, Reply};
+use crate::judges::ns;
 use crate::random::RandomSource;
 use crate::trace::Trace;
 
@@ -24,8 +26,8 @@ pub struct Shop {
     next_id: AtomicU64,
     closed: AtomicBool,
     history: Mutex<History>,
-    /// Writes that were requested more than once, or may have been. They may have been applied twice.
-    repeated: Mutex<BTreeSet<WriteId>>,
+    /// Everything that clients sent and got, by cart. The writes are in the order in which they ended.
+    keys: Mutex<BTreeMap<String, KeyHistory>>,
 }
 
 pub const BUCKET: &str = "carts";
@@ -44,6 +46,11 @@ pub fn items(cart: &str, value: &str) -> Option<Vec<u64>> {
     let items: Option<Vec<u64>> =
         value.strip_prefix(cart)?.strip_prefix(':')?.split(',').map(|item| item.parse().ok()).collect();
     items.filter(|items| !items.is_empty())
+}
+
+/// Returns the write that has stored a value with these items.
+fn write_of(items: &[u64]) -> WriteId {
+    WriteId(items[items.len() - 1])
 }
 
 fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -82,7 +89,63 @@ impl Shop {
     }
 
     pub fn is_repeated(&self, id: WriteId) -> bool {
-        lock(&self.repeated).contains(&id)
+        lock(&self.keys)
+            .values()
+            .flat_map(|key| &key.writes)
+            .any(|write| write.id == id && write.is_repeated())
+    }
+
+    pub fn key_histories(&self) -> Vec<KeyHistory> {
+        let mut keys: Vec<KeyHistory> = lock(&self.keys).values().cloned().collect();
+        keys.iter_mut().for_each(|key| key.writes.sort_by_key(|write| write.id));
+        keys
+    }
+
+    fn record(&self, cart: &str, change: impl FnOnce(&mut KeyHistory)) {
+        change(
+            lock(&self.keys)
+                .entry(cart.to_owned())
+                .or_insert_with(|| KeyHistory::new(cart, KeyKind::Siblings)),
+        );
+    }
+
+    /// Reads each cart at each node, after all writes have ended.
+    pub async fn read_finally(&self, shopper: &mut Shopper) -> Result<(), String> {
+        for cart in self.carts() {
+            for node in 0..self.nodes.len() {
+                let read = self.read(shopper, node, &cart, 1).await;
+                let (.., read) =
+                    read.ok_or_else(|| format!("a healthy cluster did not show {cart} at n{}", node + 1))?;
+                self.record(&cart, |key| key.final_reads.push(read));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the response, the items of each of its versions, and the read as the judges see it.
+    async fn read(
+        &self,
+        shopper: &mut Shopper,
+        node: usize,
+        cart: &str,
+        attempts: usize,
+    ) -> Option<(Reply, Vec<Vec<u64>>, Read)> {
+        let get = CartRequest {
+            method: "GET",
+            cart,
+            headers: &[("accept", "multipart/mixed, */*;q=0.5")],
+            body: "",
+        };
+        let (shown, attempts) = self.ask(shopper, node, &get, attempts).await;
+        let (shown, &Attempt { node, ended_ns, .. }) = (shown?, attempts.last()?);
+        let versions: Option<Vec<Vec<u64>>> = shown.values().iter().map(|value| items(cart, value)).collect();
+        let Some(versions) = versions else {
+            self.trace.add_problem(format_args!("{cart} was asked for, and {:?} was shown", shown.body()));
+            return None;
+        };
+        let value =
+            Reading::Versions(versions.iter().map(|items| write_of(items)).zip(shown.tags()).collect());
+        Some((shown, versions, Read { node, ended_ns, value }))
     }
 
     pub async fn visit(&self, mut shopper: Shopper) {
@@ -99,18 +162,10 @@ impl Shop {
     /// Reads a cart at `node`, adds one item to those in the response, and writes the result. Returns true if both
     /// requests have succeeded. Each request is sent to at most `attempts` nodes, one after another.
     pub async fn add(&self, shopper: &mut Shopper, node: usize, cart: &str, attempts: usize) -> bool {
-        let get = CartRequest {
-            method: "GET",
-            cart,
-            headers: &[("accept", "multipart/mixed, */*;q=0.5")],
-            body: "",
-        };
-        let (Some(shown), _) = self.ask(shopper, node, &get, attempts).await else { return false };
-        let versions: Option<Vec<Vec<u64>>> = shown.values().iter().map(|value| items(cart, value)).collect();
-        let Some(versions) = versions else {
-            self.trace.add_problem(format_args!("{cart} was asked for, and {:?} was shown", shown.body()));
+        let Some((shown, versions, read)) = self.read(shopper, node, cart, attempts).await else {
             return false;
         };
+        self.record(cart, |key| key.reads.push(read));
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let union: BTreeSet<u64> = versions.iter().flatten().copied().collect();
         let items: Vec<String> = union.iter().chain([&id]).map(ToString::to_string).collect();
@@ -118,19 +173,22 @@ impl Shop {
         let mut headers = vec![("content-type", "text/plain"), ("x-cartwheel-request-id", &request)];
         headers.extend(shown.header("x-riak-vclock").map(|vclock| ("x-riak-vclock", vclock)));
         let put = CartRequest { method: "PUT", cart, headers: &headers, body: &body };
-        let began = Instant::now();
-        let (written, asked) = self.ask(shopper, node, &put, attempts).await;
-        // After this time, a node also sends the put to another coordinator, because the first one has not answered.
-        if asked > 1 || began.elapsed() >= FORWARD_TIMEOUT {
-            lock(&self.repeated).insert(WriteId(id));
-        }
-        let own = |version: &Vec<u64>| WriteId(version[version.len() - 1]);
+        let (written, attempts) = self.ask(shopper, node, &put, attempts).await;
+        let seen: Vec<WriteId> = versions.iter().map(|items| write_of(items)).collect();
+        let write = Write {
+            id: WriteId(id),
+            client: shopper.number,
+            change: Change::Put,
+            seen: seen.clone(),
+            attempts,
+        };
+        self.record(cart, |key| key.writes.push(write));
         self.history().record(Operation {
             id: WriteId(id),
             client: shopper.number,
             key: cart.to_owned(),
             deletes: false,
-            seen: versions.iter().map(own).collect(),
+            seen: seen.into_iter().collect(),
             what: format!("adds item {id}"),
             outcome: if written.is_some() { Outcome::Acked } else { Outcome::Unknown },
             ended_ns: self.trace.elapsed_ns(),
@@ -139,20 +197,22 @@ impl Shop {
         written.is_some()
     }
 
-    /// Sends a request to `first`, and then to the nodes after it, until one succeeds. Returns the response, and the
-    /// number of nodes that were asked.
+    /// Sends a request to `first`, and then to the nodes after it, until one succeeds. Returns the response, and all
+    /// attempts.
     async fn ask(
         &self,
         shopper: &mut Shopper,
         first: usize,
         request: &CartRequest<'_>,
         attempts: usize,
-    ) -> (Option<Reply>, usize) {
+    ) -> (Option<Reply>, Vec<Attempt>) {
+        let mut made = Vec::new();
         for attempt in 0..attempts {
             let node = (first + attempt) % self.nodes.len();
             let CartRequest { method, cart, headers, body } = *request;
             let label = format!("c{} {method} {cart} at n{}", shopper.number, node + 1);
             self.trace.tell(format_args!("{label}: {}", body.rsplit(',').next().unwrap_or_default()));
+            let began_ns = self.trace.elapsed_ns();
             let answered = shopper.clients[node].send(method, &path(cart), headers, body.to_owned()).await;
             match &answered {
                 Err(error) => self.trace.tell(format_args!("{label}: {error}")),
@@ -166,9 +226,16 @@ impl Shop {
                     ));
                 }
             }
-            let Ok(reply) = answered else { continue };
+            let (node, ended_ns) = (node as u32 + 1, self.trace.elapsed_ns());
+            let reply = answered.ok();
+            let failure =
+                reply.as_ref().filter(|reply| reply.status() == 503).map(|reply| self.failure(reply));
+            let is_done = reply.as_ref().is_some_and(|reply| reply.status() == 204);
+            let outcome = if is_done { Outcome::Acked } else { Outcome::Unknown };
+            made.push(Attempt { node, began_ns, ended_ns, outcome, failure });
+            let Some(reply) = reply else { continue };
             match (method, reply.status()) {
-                ("GET", 200 | 300 | 404) | ("PUT", 204) => return (Some(reply), attempt + 1),
+                ("GET", 200 | 300 | 404) | ("PUT", 204) => return (Some(reply), made),
                 // The request has failed, or its result is unknown.
                 (_, 503) => {}
                 (_, status) => {
@@ -176,7 +243,18 @@ impl Shop {
                 }
             }
         }
-        (None, attempts)
+        (None, made)
+    }
+
+    fn failure(&self, reply: &Reply) -> Box<Failure> {
+        let (error, members) = (reply.body().trim_end().to_owned(), (1..=self.nodes.len() as u32).collect());
+        Box::new(Failure {
+            error,
+            timeout_ns: ns(REQUEST_TIMEOUT),
+            w: N / 2 + 1,
+            members,
+            ..Failure::default()
+        })
     }
 }
 

@@ -22,6 +22,8 @@ pub struct Observations {
     pub destroyed: BTreeSet<WriteId>,
     /// The writes that their key no longer remembers as replaced, because its memory of writers is limited.
     pub forgotten: BTreeSet<WriteId>,
+    /// The deleted writes that an old copy of a disk has brought back, because too few other members had their data.
+    pub revived: BTreeSet<WriteId>,
     /// The clocks of all nodes showed the true time during the whole run.
     pub has_exact_clocks: bool,
     /// The times that the cluster needs, according to its settings.

@@ -1,9 +1,10 @@
 //! Tests the verdicts of small runs, in which at most one thing goes wrong.
 
 use cartwheel_sim::replay::Question;
+use cartwheel_sim::report::Exemption;
 use cartwheel_sim::scenario::Span;
 use cartwheel_sim::shrink::{Symptom, shrink};
-use cartwheel_sim::{Scenario, replay, run, run_and_spell_out};
+use cartwheel_sim::{Report, Scenario, replay, run, run_and_spell_out};
 
 fn scenario(times: &str, tables: &str) -> Scenario {
     let text = format!("name = \"small\"\nabout = \"\"\n{times}\n[cluster]\nnodes = 3\n{tables}");
@@ -37,6 +38,7 @@ fn the_loss_of_all_copies_is_found_in_every_workload() {
         );
         let report = run(&scenario("duration = \"5s\"\nsettle = \"30s\"", &tables), 1);
         assert_eq!(report.verdict, "red", "{workload}");
+        assert_eq!(report.judgement.exemptions, [(Exemption::LastCopyDestroyed, 1)].into(), "{report}");
     }
 }
 
@@ -108,6 +110,59 @@ fn a_shrunk_run_fails_although_it_has_enough_time() {
     let shrunk = shrink(&failing, 1, &|| true).expect("it fails");
     let with_time = Scenario { settle: failing.settle, ..shrunk.scenario.clone() };
     assert_eq!(Symptom::of(&run(&with_time, shrunk.report.seed)), Some(shrunk.symptom));
+}
+
+#[test]
+fn nothing_holds_in_a_run_without_requests() {
+    let tables = "[workload.registers]\nkeys = 1\nclients = 1\nthink = { fixed = { value = \"1000s\" } }
+        [expect]\navailability_min = 0.5";
+    let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", tables), 1);
+    assert!(!report.expectations_hold);
+    assert!(report.judgement.guarantees.values().all(|ruling| ruling.cases() == 0), "{report}");
+    assert!(
+        ["AtRest", "ListingTruth", "NoLostAck"].iter().all(|oracle| !report.has_checked(oracle)),
+        "{report}"
+    );
+    let json = serde_json::to_value(&report).unwrap();
+    assert!(json["availability"].is_null() && json["puts"]["latency"]["p99_us"].is_null(), "{json}");
+    assert_eq!(json["guarantees"]["Kept"]["outcome"], "not_checked");
+    assert_eq!(serde_json::from_value::<Report>(json).unwrap().to_string(), report.to_string());
+}
+
+#[test]
+fn replicas_that_nothing_repairs_are_reported_as_different() {
+    for workload in ["registers]\nread = 0", "data_types]\nof = \"counter\""] {
+        let tables = format!(
+            "anti_entropy = false\nread_repair = false\nhints = false
+            [workload.{workload}\nclients = 2\nkeys = 5\nrate = 50
+            [[fault]]\ncrash = {{ at = \"500ms\", lasts = \"1s\", node = 3 }}"
+        );
+        let report = run(&scenario("duration = \"1s\"\nsettle = \"30s\"", &tables), 1);
+        assert!(
+            report.expectations_hold && report.diverged_keys > 0 && !report.has_checked("Converge"),
+            "{report}"
+        );
+        assert!(!report.summary().contains("agree"), "{report}");
+    }
+}
+
+#[test]
+fn a_run_does_not_end_while_a_write_is_under_way() {
+    let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
+    let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")), 1);
+    assert!(report.unfinished.iter().any(|what| what.contains("is on its way to n2")), "{report}");
+}
+
+#[test]
+fn a_bucket_with_one_value_does_not_turn_off_the_checks_of_others() {
+    let tables = format!(
+        "{CARTS}buckets = 2\n[[fault]]\nset_props = {{ at = \"0s\", node = 1, bucket = 1, allow_mult = false }}"
+    );
+    let report = run(&scenario("duration = \"2s\"\nsettle = \"30s\"", &tables), 1);
+    assert!(
+        ["Regular", "ContextTruth", "NoResurrect", "NoUndo"].iter().all(|oracle| report.has_checked(oracle)),
+        "{report}"
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@
 use super::{Court, describe};
 use crate::history::{Outcome, WriteId};
 use crate::judgement::{Exemption, Guarantee};
-use crate::observations::{Change, KeyHistory, KeyKind, Read, Reading, Write};
+use crate::observations::{Change, KeyHistory, KeyKind, Observations, Read, Reading, Write};
 use crate::verdict::seconds;
 
 /// The writes of one key. Each is named by its index in [`KeyHistory::writes`].
@@ -134,7 +134,12 @@ impl<'a> Lineage<'a> {
         if self.is_done_twice[write] && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
-        court.observations.forgotten.contains(&self.key.writes[write].id).then_some(Exemption::PrunedPast)
+        let (Observations { forgotten, revived, .. }, id) = (court.observations, &self.key.writes[write].id);
+        if revived.contains(id) {
+            Some(Exemption::OldDataKept)
+        } else {
+            forgotten.contains(id).then_some(Exemption::PrunedPast)
+        }
     }
 
     fn judge_stays_deleted(&mut self, court: &mut Court<'_>) {

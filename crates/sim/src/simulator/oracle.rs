@@ -360,6 +360,7 @@ impl Oracle {
                 }
             }
             Output::Event(Event::RingSuperseded { .. }) => self.overlap.on_rings_collided(),
+            Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::HintRefused { home, key }) => self.hints_suffice.on_hint_refused(*home, key),
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.recovery.on_partition_recovered(node, *partition);
@@ -444,7 +445,8 @@ fn own_request(truth: &Truth, sent: RequestId, content: &WriteContent) -> Reques
     if let WriteContent::Value(value) = content { truth.own_request(sent, value) } else { sent }
 }
 
-/// A superseded write may return if its client has repeated it and it was done twice, or if its dot was pruned.
+/// A superseded write may return if its client has repeated it and it was done twice, if its dot was pruned,
+/// or if a node had to keep an old copy of it.
 fn may_return<'a>(
     requests: &'a Lookup<WriteId, RequestId>,
     once_per_request: &'a OncePerRequestOracle,

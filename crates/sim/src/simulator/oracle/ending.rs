@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_check::{Copies, Explanations, History, Operation, Outcome, Verdict, WriteId, check_history};
 use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 
 use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return, name};
@@ -33,6 +34,17 @@ impl Oracle {
             let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
             // The fault is not to blame for a write that a node had dropped before.
             self.destroyed.extend(missing.filter(|write| self.version_drops.replacement(*write).is_none()));
+        }
+    }
+
+    /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
+    pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let (disk, reaped) = (snapshot.disk(node), &self.known.reaped_tombstones);
+        for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
+            let held = snapshot.truth.of_siblings(disk.read(key));
+            self.siblings
+                .revived
+                .extend(held.filter(|write| reaped.is_optional(snapshot.truth, key, *write)));
         }
     }
 

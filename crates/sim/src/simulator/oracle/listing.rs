@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_core::Key;
 use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Entry, Part, Query};
 use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::version::{Policy, Siblings};
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::scenario::Scenario;
@@ -33,6 +34,8 @@ struct ActiveListing {
     required_of_first_homes: BTreeSet<Key>,
     /// The listing may contain these keys: at least one disk has held them since it began.
     permitted: BTreeSet<Key>,
+    /// The latest version of these keys was a tombstone on some disk. A bucket with one value need not list them.
+    hidden: BTreeSet<Key>,
     returned: Vec<Entry>,
 }
 
@@ -60,7 +63,9 @@ impl ListingOracle {
                 let holds = |home: &NodeId, key: &Key| held[home.0 as usize - 1].binary_search(&key).is_ok();
                 let is_required = |key: &&Key| snapshot.homes(key).iter().all(|home| holds(home, key));
                 let required = permitted.iter().filter(is_required).cloned().collect();
+                let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
                 let running = ActiveListing {
+                    hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
                     query,
                     began_ns: snapshot.at_ns,
                     required,
@@ -90,6 +95,10 @@ impl ListingOracle {
         findings.count(Promise::ListingTruth, usize::from(*is_last));
         let is_in_order = running.returned.last().into_iter().chain(entries).is_sorted_by(|a, b| a < b);
         running.returned.extend(entries.iter().cloned());
+        for key in running.hidden.iter().filter(|key| findings.one_value.period(key).is_some()) {
+            running.required.remove(key);
+            running.required_of_first_homes.remove(key);
+        }
         let mut broken = |what: &str| {
             findings.add(Promise::ListingTruth, || {
                 let (from, to) = (seconds(running.began_ns), seconds(snapshot.at_ns));
@@ -106,10 +115,13 @@ impl ListingOracle {
         }
     }
 
-    /// `is_found` returns whether the updated record has a value.
-    pub fn on_key_changed(&mut self, key: &Key, is_found: impl Fn() -> bool) {
+    /// `state` returns the versions of the updated record.
+    pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
         for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
-            if is_found() {
+            if is_hidden(state()) {
+                running.hidden.insert(key.clone());
+            }
+            if state().is_found() {
                 running.permitted.insert(key.clone());
             } else {
                 running.required.remove(key);
@@ -196,6 +208,10 @@ fn keys_of_first_homes(
     let is_held =
         |key: &Key| snapshot.first_homes(key, 1).iter().all(|home| is_asked(home) && holds(home, key));
     keys.iter().filter(|key| has_changed(key) && is_held(key)).cloned().collect()
+}
+
+fn is_hidden(state: &Siblings) -> bool {
+    state.versions().len() > 1 && !state.visible(Policy::OneValue).is_found()
 }
 
 fn matches_query(query: &Query, key: &Key) -> bool {

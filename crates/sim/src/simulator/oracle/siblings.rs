@@ -18,6 +18,8 @@ use crate::simulator::workload::Truth;
 pub struct SiblingOracle {
     /// The writes whose dots a coordinator has rightly pruned from a past.
     forgotten: BTreeSet<WriteId>,
+    /// The deleted writes that a node has kept on an old copy of its disk, because the others lacked data too.
+    pub revived: BTreeSet<WriteId>,
 }
 
 impl SiblingOracle {
@@ -59,7 +61,7 @@ impl SiblingOracle {
     }
 
     pub fn may_return(&self, write: WriteId) -> bool {
-        self.forgotten.contains(&write)
+        self.forgotten.contains(&write) || self.revived.contains(&write)
     }
 
     pub fn on_update(

@@ -71,7 +71,7 @@ impl Oracle {
                 &mut self.findings,
             );
         }
-        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key).is_found());
+        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key));
         let is_done_twice = |version: &Version| {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
         };

@@ -18,6 +18,7 @@ impl Simulator<'_> {
         observations.final_listings = self.final_listings();
         observations.destroyed = self.oracle.destroyed_writes(&self.clients);
         observations.forgotten = self.oracle.siblings.forgotten().clone();
+        observations.revived = self.oracle.siblings.revived.clone();
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.undone_periods();
         observations.delays = self.delays();

@@ -1,0 +1,60 @@
+//! Gives the judges of the guarantees the faults of a plan, and the requests of the clients.
+
+use std::time::Duration;
+
+use cartwheel_check::{Delays, Judgement, Observations, Outage, Part, judge_guarantees};
+
+use crate::cluster::FORWARD_TIMEOUT;
+use crate::plan::{Fault, Kind, Plan};
+use crate::shop::Shop;
+
+/// A node serves at most this long after its start.
+const START: Duration = Duration::from_secs(1);
+
+pub fn judge(plan: &Plan, shop: &Shop) -> Judgement {
+    let mut observations = Observations::default();
+    observations.keys = shop.key_histories();
+    observations.delays = Delays {
+        write_ns: ns(Duration::from_millis(500)),
+        try_ns: 2 * ns(FORWARD_TIMEOUT),
+        detection_ns: ns(Duration::from_secs(5)),
+        // A connection that has stalled in a partition is only noticed when a message over it gets no reply.
+        recovery_ns: ns(Duration::from_secs(5)),
+    };
+    observations.outages.push(Outage { part: Part::Network, period: 0..=ns(START), is_total: false });
+    for fault in &plan.faults {
+        let (from, until) = (fault.at, fault.at + fault.lasts);
+        // The end of one fault also ends another one of the same node or link.
+        let overlaps = |other: &&Fault| other.at <= until && from <= other.at + other.lasts;
+        let is_alone = plan.faults.iter().filter(overlaps).count() == 1;
+        let is_total = is_alone && !matches!(fault.kind, Kind::Stop(_) | Kind::Slow(_) | Kind::Lossy(_));
+        for part in parts(&fault.kind, plan.nodes) {
+            observations.outages.push(Outage { part, period: ns(from)..=ns(until), is_total });
+            observations.outages.push(Outage {
+                part,
+                period: ns(until)..=ns(until + START),
+                is_total: false,
+            });
+        }
+    }
+    judge_guarantees(&observations)
+}
+
+fn parts(kind: &Kind, nodes: usize) -> Vec<Part> {
+    let link = |from: usize, to: usize| Part::Link(from as u32 + 1, to as u32 + 1);
+    match kind {
+        Kind::Kill(node) | Kind::Stop(node) | Kind::Pause(node) | Kind::Deaf(node) | Kind::Mute(node) => {
+            vec![Part::Node(*node as u32 + 1)]
+        }
+        Kind::KillAll | Kind::Slow(_) | Kind::Lossy(_) => vec![Part::Network],
+        Kind::OneWay { from, to } => vec![link(*from, *to)],
+        Kind::Partition(side) => {
+            let outside = (0..nodes).filter(|node| !side.contains(node));
+            outside.flat_map(|other| side.iter().map(move |node| link(*node, other))).collect()
+        }
+    }
+}
+
+pub fn ns(time: Duration) -> u64 {
+    time.as_nanos() as u64
+}
