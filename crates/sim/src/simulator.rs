@@ -269,7 +269,7 @@ impl<'a> Simulator<'a> {
     }
 
     /// If `event` is for a node that is paused now, or for a disk that stalls, the function returns the end of the wait.
-    fn paused_until(&self, event: &Event) -> Option<u64> {
+    fn paused_until(&mut self, event: &Event) -> Option<u64> {
         let process = |node: &u32| &self.processes[*node as usize];
         let of_disk =
             |node, op| process(node).paused_until_ns.max(process(node).disk_errors.stalled_until(op));
@@ -281,7 +281,19 @@ impl<'a> Simulator<'a> {
             Event::Synced { node, .. } => of_disk(node, None),
             _ => return None,
         };
-        (until > self.now).then_some(until)
+        if until <= self.now {
+            return None;
+        }
+        // Updates must keep their order, even if the wait has become longer. So a new one queues behind those that wait.
+        let Event::Storage { node, request: StorageRequest { op: StorageOp::Apply { .. }, .. }, .. } = event
+        else {
+            return Some(until);
+        };
+        let resume_ns = &mut self.processes[*node as usize].updates_resume_ns;
+        if *resume_ns <= self.now {
+            *resume_ns = until;
+        }
+        Some((*resume_ns).min(until))
     }
 
     // The function is inlined, because a call would copy the event once more.

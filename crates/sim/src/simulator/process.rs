@@ -38,6 +38,8 @@ pub(crate) struct Process {
     store_ids: Stream,
     pub started_ns: u64,
     pub paused_until_ns: u64,
+    /// The time at which the updates that wait for a pause or a stall are due again.
+    pub updates_resume_ns: u64,
     /// The end of the latest crash or restart. It is 0 while the node runs.
     pub down_until_ns: u64,
     pub crash_loop_until_ns: u64,
@@ -97,6 +99,7 @@ impl Process {
             store_ids,
             started_ns: 0,
             paused_until_ns: 0,
+            updates_resume_ns: 0,
             down_until_ns: 0,
             crash_loop_until_ns: 0,
             disk_errors: DiskErrors::default(),
@@ -215,7 +218,7 @@ impl Simulator<'_> {
         process.disk_free_at = 0;
         (process.timer_at, process.timer_for) = (None, None);
         process.started_ns = self.now;
-        process.paused_until_ns = 0;
+        (process.paused_until_ns, process.updates_resume_ns) = (0, 0);
         process.down_until_ns = 0;
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
