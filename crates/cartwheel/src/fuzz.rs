@@ -24,7 +24,9 @@ use crate::shrink::{self, ShrunkFile, shrink_within};
 use crate::sim::{flaws, swarm_scenario};
 
 #[derive(clap::Args)]
-#[command(after_help = "Exit status: 0 if all seeds are as expected, 1 if a seed fails, 2 on bad input.")]
+#[command(
+    after_help = "Exit status: 0 if all seeds are as expected, 1 if a seed fails or nothing was checked, 2 on bad input."
+)]
 pub struct Args {
     /// Run this scenario (a file, or a built-in name) with each seed. By default, each seed determines its own cluster, network, workload
     /// and faults (the general swarm).
@@ -82,8 +84,9 @@ pub fn run(args: &Args) -> CommandResult {
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
     let mut corpus = args.corpus.as_deref().map(Corpus::load).transpose()?;
     let began = Instant::now();
-    let (campaign, digests) = search(args, scenario.as_ref(), corpus.as_mut());
-    let mut findings = collect_findings(args, &campaign, began.elapsed());
+    let (campaign, ProgressTotals { digests, missed_faults, .. }) =
+        search(args, scenario.as_ref(), corpus.as_mut());
+    let mut findings = collect_findings(args, &campaign, missed_faults, began.elapsed());
     if args.digests {
         digests.iter().for_each(|(seed, digest)| print_line(&format!("{seed} {digest}")));
     } else if !args.json {
@@ -99,7 +102,10 @@ pub fn run(args: &Args) -> CommandResult {
         findings.github_annotations().iter().for_each(print);
     }
     written?;
-    Ok(ExitCode::from(u8::from(!campaign.failures.is_empty())))
+    if let Some(reason) = findings.nothing_checked().filter(|_| args.prints_data()) {
+        print_progress(&reason);
+    }
+    Ok(ExitCode::from(u8::from(!campaign.failures.is_empty() || campaign.has_checked_nothing())))
 }
 
 impl Args {
@@ -108,7 +114,12 @@ impl Args {
     }
 }
 
-fn collect_findings<'a>(args: &Args, campaign: &'a Campaign, took: Duration) -> Findings<'a> {
+fn collect_findings<'a>(
+    args: &Args,
+    campaign: &'a Campaign,
+    missed_faults: BTreeMap<String, u64>,
+    took: Duration,
+) -> Findings<'a> {
     let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds);
     let failures = campaign.failures.iter().map(|report| Failure {
         report,
@@ -124,7 +135,7 @@ fn collect_findings<'a>(args: &Args, campaign: &'a Campaign, took: Duration) -> 
     } else {
         Some(StopReason::Failure)
     };
-    Findings { campaign, failures: failures.collect(), seeds_planned, stopped_by, took }
+    Findings { campaign, failures: failures.collect(), seeds_planned, stopped_by, missed_faults, took }
 }
 
 /// The files include a small scenario for the first failure.
@@ -202,7 +213,7 @@ fn search(
     args: &Args,
     scenario: Option<&Scenario>,
     corpus: Option<&mut Corpus>,
-) -> (Campaign, BTreeMap<u64, String>) {
+) -> (Campaign, ProgressTotals) {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds.clone());
     let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
@@ -218,6 +229,12 @@ fn search(
             if args.digests {
                 totals.digests.insert(report.seed, report.trace_digest.clone());
             }
+            // In the swarm, each seed has other faults.
+            for sentence in
+                report.missed_faults.iter().filter(|_| scenario.is_some() && args.corpus.is_none())
+            {
+                *totals.missed_faults.entry(sentence.clone()).or_default() += 1;
+            }
             bar.inc(1);
             bar.set_message(totals.to_text(bar.elapsed()));
         }
@@ -228,7 +245,7 @@ fn search(
         None => fuzz(seeds, threads, on_failure, new_scenario, after_each),
     };
     bar.finish_and_clear();
-    (campaign, totals.into_inner().unwrap_or_default().digests)
+    (campaign, totals.into_inner().unwrap_or_default())
 }
 
 #[derive(Default)]
@@ -238,6 +255,7 @@ struct ProgressTotals {
     counters: BTreeSet<Counter>,
     /// The digest of each seed, for `--digests`.
     digests: BTreeMap<u64, String>,
+    missed_faults: BTreeMap<String, u64>,
 }
 
 impl ProgressTotals {
@@ -272,6 +290,10 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         "speed         {wall:.1} s of wall time; each second {hours:.3} simulated hours, {events:.0} events, {seeds:.1} seeds"
     ));
     print_line(&format!("build         cartwheel {BUILD}"));
+    campaign.judgement.to_string().lines().for_each(|line| print_line(&line));
+    for (sentence, seeds) in &findings.missed_faults {
+        print_line(&format!("missed        in {seeds} of {} seeds, {sentence}", campaign.seeds));
+    }
     let unreached: Vec<String> = campaign.never_happened().map(Counter::name).collect();
     if !unreached.is_empty() {
         print_line(&format!("never         {}", unreached.join(", ")));
@@ -282,7 +304,7 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         print_line(&format!("  replay: {replay}"));
     }
     let result = match findings.failures.len() {
-        0 => "every seed is as expected".into(),
+        0 => findings.nothing_checked().unwrap_or("every seed is as expected").into(),
         1 => "1 seed fails".into(),
         failed => format!("{failed} seeds fail"),
     };

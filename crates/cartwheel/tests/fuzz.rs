@@ -108,6 +108,42 @@ fn each_output_says_how_many_seeds_were_run_before_the_budget_ended() {
 }
 
 #[test]
+fn a_campaign_that_checked_nothing_does_not_pass() {
+    let directory = directory();
+    let dir = directory.path();
+    let idle = "name = 'idle'\nabout = ''\nduration = '1ms'\nsettle = '9s'\ncluster.nodes = 3\nworkload.cart = { clients = 1, carts = 1, think.fixed.value = '1h' }";
+    std::fs::write(dir.join("idle.toml"), idle).unwrap();
+    for options in [["--shard", "2/2"], ["--scenario", "idle.toml"]] {
+        let output =
+            cartwheel(dir, &[&["fuzz", "--seeds", "1", "--junit", "report.xml"], &options[..]].concat());
+        assert_eq!(output.status.code(), Some(1), "{}", text(output.stderr));
+        assert!(text(output.stdout).contains("result        nothing was checked: "));
+        assert!(matches!(test_cases(&dir.join("report.xml"))[0].status, TestCaseStatus::NonSuccess { .. }));
+    }
+}
+
+#[test]
+fn the_summary_names_the_build_the_cases_and_the_faults_that_never_struck() {
+    let directory = directory();
+    let scenario = scenario() + "[[fault]]\njoin = { at = '1ms', node = 1 }\n";
+    std::fs::write(directory.path().join(FILE), scenario).unwrap();
+    let run = |option| {
+        text(cartwheel(directory.path(), &["fuzz", "--scenario", FILE, "--seeds", "2", option]).stdout)
+    };
+    let printed = run("--keep-going");
+    for part in [
+        cartwheel_sim::BUILD,
+        "An acknowledged write survives: held (",
+        "in 2 of 2 seeds, the fault at 1ms (join: node 1) never struck",
+    ] {
+        assert!(printed.contains(part), "{printed} lacks {part}");
+    }
+    let json: Value = serde_json::from_str(&run("--json")).unwrap();
+    assert_eq!(json["build"], cartwheel_sim::BUILD);
+    assert!(json["guarantees"]["Kept"]["cases"].as_u64() > Some(0), "{json}");
+}
+
+#[test]
 fn scenarios_with_seeds_above_the_integers_of_toml_can_be_used_again() {
     let directory = directory();
     let dir = directory.path();

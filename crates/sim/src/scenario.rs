@@ -103,29 +103,6 @@ impl Scenario {
             |nemesis: NemesisSpec| nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside > 0;
         self.all_faults().any(is_copy) || self.nemesis.is_some_and(draws_copies)
     }
-
-    /// Returns whether any bucket can discard writes that no client has seen. The promises that rely on remembering
-    /// such writes then do not apply to any bucket, because the oracles do not distinguish between buckets.
-    pub(crate) fn forgets(&self) -> bool {
-        self.forgets_if(|_, _| true)
-    }
-
-    /// Returns whether the bucket with this number can discard writes that no client has seen, at the time `at_ns`.
-    pub(crate) fn forgets_in(&self, bucket: u32, at_ns: u64) -> bool {
-        self.forgets_if(|number, since| number == bucket && since.ns() <= at_ns)
-    }
-
-    fn forgets_if(&self, is_selected: impl Fn(u32, Span) -> bool) -> bool {
-        let forgets = |fault: &Fault| match fault {
-            Fault::SetBucketProps { bucket, allow_mult, last_write_wins, .. }
-            | Fault::SetProps { bucket, allow_mult, last_write_wins, .. } => {
-                is_selected(*bucket, fault.at())
-                    && (*last_write_wins == Some(true) || *allow_mult == Some(false))
-            }
-            _ => false,
-        };
-        self.cluster.last_write_wins || self.all_faults().any(forgets)
-    }
 }
 
 /// The section `[cluster]`. Its settings apply to all nodes.

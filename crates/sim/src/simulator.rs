@@ -516,6 +516,7 @@ impl<'a> Simulator<'a> {
             CoreEvent::Reaped { .. } => Counter::TombstonesReaped,
             CoreEvent::BackgroundThrottled { .. } => Counter::BackgroundThrottles,
             CoreEvent::RecordDamaged { .. } => Counter::RecordsDamaged,
+            CoreEvent::OldDataKept => Counter::OldDataKept,
             CoreEvent::RecordMended { .. } => Counter::RecordsMended,
             _ => return,
         };

@@ -1,5 +1,6 @@
 //! Presents the results of a campaign in the forms that people and CI systems read.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
@@ -15,6 +16,8 @@ pub struct Findings<'a> {
     /// The number of seeds that the campaign would have run without a failure or a time limit.
     pub seeds_planned: u64,
     pub stopped_by: Option<StopReason>,
+    /// The number of seeds in which each fault of the scenario never struck.
+    pub missed_faults: BTreeMap<String, u64>,
     /// The wall time of all runs, without shrinking.
     pub took: Duration,
 }
@@ -55,6 +58,14 @@ impl Findings<'_> {
         })
     }
 
+    /// Returns why the campaign does not pass, although no seed has failed.
+    pub fn nothing_checked(&self) -> Option<&'static str> {
+        self.campaign.has_checked_nothing().then_some(match self.campaign.seeds {
+            0 => "nothing was checked: this --shard has none of the --seeds",
+            _ => "nothing was checked: no guarantee had a case in any seed",
+        })
+    }
+
     pub fn simulated_hours(&self) -> f64 {
         self.campaign.simulated_ns as f64 / 3.6e12
     }
@@ -70,6 +81,10 @@ impl Findings<'_> {
             "acked_writes": self.campaign.acked_writes,
             "wall_seconds": self.took.as_secs_f64(),
             "happened": self.campaign.happened,
+            "guarantees": self.campaign.judgement.guarantees,
+            "exemptions": self.campaign.judgement.exemptions,
+            "missed_faults": self.missed_faults,
+            "nothing_checked": self.nothing_checked(),
             "failures": self.failures,
         });
         format!("{findings:#}")
@@ -82,7 +97,8 @@ impl Findings<'_> {
             annotation("error", &title, &failure.summary())
         });
         let notice = self.stop_note().map(|note| annotation("notice", "cartwheel fuzz", &note));
-        errors.chain(notice).collect()
+        let empty = self.nothing_checked().map(|reason| annotation("error", "cartwheel fuzz", reason));
+        errors.chain(empty).chain(notice).collect()
     }
 }
 

@@ -10,7 +10,12 @@ use crate::files;
 pub fn write(path: &Path, findings: &Findings<'_>) -> Result<(), String> {
     let mut suite = TestSuite::new("cartwheel fuzz");
     suite.add_property(("build", cartwheel_sim::BUILD));
-    let mut whole = TestCase::new(findings.seeds(), TestCaseStatus::success());
+    let status = findings.nothing_checked().map_or_else(TestCaseStatus::success, |reason| {
+        let mut status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        status.set_message(reason);
+        status
+    });
+    let mut whole = TestCase::new(findings.seeds(), status);
     whole.set_time(findings.took);
     if let Some(note) = findings.stop_note() {
         whole.set_system_out(note);

@@ -136,6 +136,8 @@ pub enum Counter {
     AimedFaults,
     /// A store refused an update, because the record would have exceeded a limit.
     RecordsTooLarge,
+    /// A node kept the data of an old or damaged disk, because too few other nodes had all of theirs.
+    OldDataKept,
 }
 
 impl Counter {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cartwheel_check::Judgement;
+
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::search::corpus::{Corpus, GENERATION};
 use crate::views::report::Report;
@@ -19,6 +21,8 @@ pub struct Campaign {
     pub acked_writes: u64,
     /// The sums of all counters of the reports.
     pub happened: BTreeMap<Counter, u64>,
+    /// The cases that the guarantees had in all runs, and the uses of the exemptions.
+    pub judgement: Judgement,
     /// The reports of failed runs, in which an expectation does not hold. They are ordered by seed.
     pub failures: Vec<Report>,
     /// The scenarios of failed runs that were mutants. A seed alone is not enough to repeat these runs.
@@ -149,6 +153,11 @@ impl Campaign {
         Counter::ALL.iter().copied().filter(|counter| !self.happened.contains_key(counter))
     }
 
+    /// Such a campaign says nothing, although no seed has failed: it had no seed, or its clients made no request.
+    pub fn has_checked_nothing(&self) -> bool {
+        self.failures.is_empty() && self.judgement.guarantees.values().all(|ruling| ruling.cases() == 0)
+    }
+
     fn join(&mut self, other: Self) {
         self.seeds += other.seeds;
         self.simulated_ns += other.simulated_ns;
@@ -157,6 +166,7 @@ impl Campaign {
         for (counter, count) in other.happened {
             *self.happened.entry(counter).or_default() += count;
         }
+        self.judgement.add(&other.judgement);
         self.failures.extend(other.failures);
     }
 
@@ -167,6 +177,7 @@ impl Campaign {
             events: report.events,
             acked_writes: report.acked_writes,
             happened: report.counters.clone(),
+            judgement: report.judgement.clone(),
             failures: if report.expectations_hold { Vec::new() } else { vec![report] },
             mutants: BTreeMap::new(),
         });

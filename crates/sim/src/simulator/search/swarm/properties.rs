@@ -20,7 +20,14 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         scenario.fault.push(change);
     }
     scenario.fault.sort_by_key(Fault::at);
-    if scenario.forgets() {
+    let keeps_one_value = |fault: &Fault| {
+        matches!(
+            fault,
+            Fault::SetBucketProps { allow_mult: Some(false), .. }
+                | Fault::SetBucketProps { last_write_wins: Some(true), .. }
+        )
+    };
+    if scenario.fault.iter().any(keeps_one_value) {
         scenario.expect.lost_writes_max = Some(u64::from(u32::MAX));
     }
 }

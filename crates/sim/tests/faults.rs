@@ -1,0 +1,94 @@
+//! Checks that faults count only if they have struck, and that the budget follows the healing of the cluster.
+
+use cartwheel_sim::nemesis::Budget;
+use cartwheel_sim::report::Counter;
+use cartwheel_sim::{Report, Scenario, run};
+
+/// `rest` continues the section `[cluster]`.
+fn scenario(rest: &str) -> Scenario {
+    let workload = "workload.cart = { clients = 1, carts = 2, think.fixed.value = '100ms' }";
+    let text = format!(
+        "name = ''\nabout = ''\nduration = '2s'\nsettle = '30s'\n{workload}\n[cluster]\npartitions = 8\n{rest}"
+    );
+    text.parse().unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn with_faults(cluster: &str, faults: &[&str]) -> Scenario {
+    scenario(&[&[cluster], faults].concat().join("\n[[fault]]\n"))
+}
+
+fn count(report: &Report, counter: Counter) -> u64 {
+    report.counters.get(&counter).copied().unwrap_or(0)
+}
+
+#[test]
+fn a_fault_that_cannot_strike_is_named_and_not_counted() {
+    let crash = "{ crash = { at = '0s', lasts = '1s', node = 1 } }";
+    let aimed = format!("after = {{ at = '1s', event = 'reported_ring', then = [{crash}] }}");
+    for (fault, counter, reason) in [
+        ("leave = { at = '1s', node = 1 }", Counter::Leaves, "fewer than N members"),
+        ("remove = { at = '1s', node = 4 }", Counter::Removals, "no member"),
+        ("remove = { at = '1s', node = 1 }", Counter::Crashes, "fewer than N members"),
+        ("replace = { at = '1s', node = 1, with = 2 }", Counter::Replacements, "no unused spare"),
+        ("join = { at = '1s', node = 1 }", Counter::Joins, "no unused spare"),
+        ("wipe_disk = { at = '1s', lasts = '1s', node = 4 }", Counter::DiskWipes, "not been started"),
+        ("wipe_key = { at = '0s', node = 1, keys = [0] }", Counter::KeyWipes, "did not hold"),
+        ("partition = { at = '1s', lasts = '1s', side = [1, 2, 3] }", Counter::Partitions, "no link"),
+        ("roll_back = { at = '1s', lasts = '1s' }", Counter::Rollbacks, "no copy_stopped"),
+        ("sync_errors = { at = '0s', lasts = '1us', node = 1 }", Counter::SyncErrors, "no operation"),
+        (&aimed, Counter::AimedFaults, "event never came"),
+    ] {
+        let report = run(&with_faults("nodes = 3\nspares = 1", &[fault]), 1);
+        assert!(matches!(&report.missed_faults[..], [only] if only.contains(reason)), "{fault}: {report}");
+        assert!(count(&report, counter) == 0 && report.expectations_hold, "{fault}: {report}");
+    }
+}
+
+#[test]
+fn of_two_equal_changes_only_the_first_counts() {
+    let report = run(
+        &with_faults(
+            "nodes = 5",
+            &["leave = { at = '100ms', node = 1 }", "leave = { at = '1900ms', node = 1 }"],
+        ),
+        1,
+    );
+    assert_eq!((count(&report, Counter::Leaves), report.missed_faults.len()), (1, 1), "{report}");
+}
+
+#[test]
+fn a_kind_of_the_nemesis_that_the_budget_forbids_is_named() {
+    let report = run(
+        &scenario("nodes = 3\nw = 1\n[nemesis]\nevery = '50ms'\nlasts = '10ms'\nwipe_disk = 1\ncrash = 1"),
+        1,
+    );
+    let is_named = |only: &String| only.starts_with("the nemesis's wipe_disk never struck: the fault budget");
+    assert!(matches!(&report.missed_faults[..], [only] if is_named(only)), "{report}");
+}
+
+#[test]
+fn a_second_loss_is_within_the_budget_only_if_it_waits_for_healing() {
+    let wipe = |at, node| format!("wipe_disk = {{ at = '{at}', lasts = '10ms', node = {node} }}");
+    let after =
+        |event| format!("after = {{ at = '1s', event = '{event}', then = [{{ {} }}] }}", wipe("0s", 2));
+    let is_covered = |faults: &[&str]| {
+        let scenario = with_faults("nodes = 3", faults);
+        Budget::of(&scenario).covers(&scenario)
+    };
+    let first = wipe("100ms", 1);
+    assert!(is_covered(&[&first, &after("healed")]));
+    assert!(!is_covered(&[&first, &after("started")]));
+    assert!(!is_covered(&[&first, &wipe("1s", 2)]));
+    assert!(!is_covered(&[&first, &after("healed"), &wipe("2s", 1)]), "nobody knows when n2 has healed");
+}
+
+#[test]
+fn the_cluster_does_not_heal_while_a_node_cannot_fetch_its_data() {
+    let wipe = "wipe_disk = { at = '300ms', lasts = '10ms', node = 1 }";
+    let second = "after = { at = '400ms', event = 'healed', then = [{ wipe_disk = { at = '0s', lasts = '10ms', node = 2 } }] }";
+    let cut = "partition = { at = '300ms', lasts = '2s', side = [1] }";
+    let wipes = |faults: &[&str]| {
+        count(&run(&with_faults("nodes = 3\ngossip_interval = '50ms'", faults), 1), Counter::DiskWipes)
+    };
+    assert_eq!((wipes(&[wipe, second]), wipes(&[wipe, second, cut])), (2, 1));
+}
