@@ -13,30 +13,29 @@ use core::cmp::Reverse;
 use super::dot::{Actor, Dot};
 use super::vector::VersionVector;
 
-/// Returns `past` with at most `entries_max` entries, but always with the entries of `parents`. These are the actors of
-/// the versions that are being replaced: without its entry, such a version would come back at once. The paper removes
-/// the oldest entry by a clock. Here, the age of an actor is the number of later actors of the same store. A copy can
-/// therefore only come back if a store has begun many actors since it was written. Of equally old entries, those with the
-/// lowest counters go first.
+/// Removes the oldest entries of `past` until it has `entries_max`. The paper finds them by a clock. Here, the age of an actor is
+/// the number of later actors of the same store. Of equally old entries, those with the lowest counters go first.
+///
+/// Two kinds of entries stay in any case. `parents` are the actors of the versions that are being replaced, which would come back
+/// at once. The newest actor of each store may have versions on their way to this node.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
-    pruned_in_order(past, parents, entries_max, |age, dot| (Reverse(age), dot.counter))
+    pruned_by_rank(past, entries_max, |age, dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age))
 }
 
-/// Prunes as a planted bug does: it cannot tell the age of an actor once a later one has begun.
+/// Prunes as planted bugs do: they cannot tell the age of an actor once a later one has begun, and spare no store.
 pub(crate) fn pruned_by_counter(
     past: &VersionVector,
     parents: &[Actor],
     entries_max: usize,
 ) -> VersionVector {
-    pruned_in_order(past, parents, entries_max, |age, dot| (Reverse(age.min(1)), dot.counter))
+    pruned_by_rank(past, entries_max, |age, dot| (!parents.contains(&dot.actor)).then_some(age.min(1)))
 }
 
-/// Removes the entries with the lowest `rank`, which gets the age of an entry.
-fn pruned_in_order(
+/// Removes the entries with the highest `rank`, which gets the age of an entry. An entry without a rank stays.
+fn pruned_by_rank(
     past: &VersionVector,
-    parents: &[Actor],
     entries_max: usize,
-    rank: impl Fn(usize, &Dot) -> (Reverse<usize>, u64),
+    rank: impl Fn(usize, &Dot) -> Option<usize>,
 ) -> VersionVector {
     let entries = past.entries();
     if entries.len() <= entries_max {
@@ -46,10 +45,9 @@ fn pruned_in_order(
     // because a client can send a past with thousands of entries.
     let stores = entries.chunk_by(|one, next| is_same_store(one.actor, next.actor));
     let aged = stores.flat_map(|dots| dots.iter().rev().enumerate());
-    let mut order: Vec<_> =
-        aged.map(|(age, dot)| (parents.contains(&dot.actor), rank(age, dot), *dot)).collect();
+    let mut order: Vec<_> = aged.map(|(age, dot)| (Reverse(rank(age, dot)), dot.counter, *dot)).collect();
     order.sort_unstable();
-    let removable = order.iter().filter(|(is_parent, ..)| !is_parent).count();
+    let removable = order.iter().filter(|(Reverse(rank), ..)| rank.is_some()).count();
     order.drain(..(entries.len() - entries_max).min(removable));
     // Sort by actor again, so that the vector appends each entry.
     order.sort_unstable_by_key(|&(.., dot)| dot);
@@ -71,15 +69,14 @@ mod tests {
     }
 
     #[test]
-    fn removes_superseded_actors_first_then_low_counters_and_never_parents() {
-        let past: VersionVector =
-            [dot(1, 1, 90), dot(1, 2, 5), dot(2, 1, 3), dot(3, 1, 4)].into_iter().collect();
+    fn removes_low_counters_first_but_neither_parents_nor_the_newest_actor_of_a_store() {
+        let all = [dot(1, 1, 90), dot(1, 2, 5), dot(2, 1, 3), dot(2, 2, 4)];
+        let past: VersionVector = all.into_iter().collect();
         let cut = |parents: &[Actor], max| pruned(&past, parents, max).entries().to_vec();
-        assert_eq!(cut(&[], 4), past.entries());
-        assert_eq!(cut(&[], 3), [dot(1, 2, 5), dot(2, 1, 3), dot(3, 1, 4)]);
-        assert_eq!(cut(&[], 2), [dot(1, 2, 5), dot(3, 1, 4)]);
-        assert_eq!(cut(&[dot(2, 1, 3).actor], 2), [dot(1, 2, 5), dot(2, 1, 3)]);
-        assert_eq!(cut(&[dot(1, 1, 90).actor, dot(2, 1, 3).actor], 1), [dot(1, 1, 90), dot(2, 1, 3)]);
+        assert_eq!(cut(&[], 4), all);
+        assert_eq!(cut(&[], 3), [all[0], all[1], all[3]]);
+        assert_eq!(cut(&[], 1), [all[1], all[3]]);
+        assert_eq!(cut(&[all[2].actor], 1), all[1..]);
     }
 
     #[test]
@@ -99,8 +96,9 @@ mod tests {
                 .count()
         };
         let mut order: Vec<Dot> = entries.to_vec();
-        order.sort_by_key(|dot| (parents.contains(&dot.actor), Reverse(age(dot)), dot.counter, dot.actor));
-        let removable = entries.iter().filter(|dot| !parents.contains(&dot.actor)).count();
+        let stays = |dot: &Dot| parents.contains(&dot.actor) || age(dot) == 0;
+        order.sort_by_key(|dot| (stays(dot), Reverse(age(dot)), dot.counter, dot.actor));
+        let removable = entries.iter().filter(|dot| !stays(dot)).count();
         order.drain(..entries.len().saturating_sub(entries_max).min(removable));
         order.into_iter().collect()
     }
@@ -125,10 +123,11 @@ mod tests {
             let parents = [dot((parent % 5).into(), 1, 1).actor];
             let cut = pruned(&past, &parents, max.into());
             let kept_parents = parents.iter().all(|&actor| cut.counter(actor) == past.counter(actor));
+            // Five stores and a parent may stay beyond the limit.
             past.covers(&cut)
                 && kept_parents
                 && cut.entries().len() >= past.entries().len().min(max.into())
-                && cut.entries().len() <= past.entries().len().min(usize::from(max).max(1))
+                && cut.entries().len() <= past.entries().len().min(usize::from(max).max(6))
         }
     }
 }

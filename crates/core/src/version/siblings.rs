@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::context::Context;
 use super::dot::{Actor, Dot};
-use super::prune::pruned;
+use super::prune::pruned_by_counter;
 use super::vector::VersionVector;
 use crate::datatype::DataType;
 use crate::id::RequestId;
@@ -199,8 +199,10 @@ impl Siblings {
 
     /// Returns the same versions, with pasts of at most `entries_max` entries. Only a planted bug needs this.
     pub(crate) fn pruned(&self, entries_max: usize) -> Self {
-        let cut =
-            |version: &Version| Version { past: pruned(&version.past, &[], entries_max), ..version.clone() };
+        let cut = |version: &Version| Version {
+            past: pruned_by_counter(&version.past, &[], entries_max),
+            ..version.clone()
+        };
         Self(self.versions().iter().map(cut).collect())
     }
 

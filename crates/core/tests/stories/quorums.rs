@@ -119,3 +119,14 @@ fn basic_quorum_returns_not_found_as_soon_as_most_homes_have_no_value() {
     assert_eq!(cluster.reply(patient), None);
     assert!(!cluster.reply(basic).unwrap().as_ref().unwrap().siblings.is_found());
 }
+
+#[test]
+fn a_put_that_needs_homes_waits_for_a_slow_one_although_its_fallback_has_replied() {
+    let mut cluster = TestCluster::new(5);
+    cluster.unsynced = [(3, vec![])].into();
+    let put = cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::All), ..WriteOptions::default() });
+    cluster.advance(2 * SHORT);
+    assert_eq!((cluster.reply(put), cluster.disk(4).1), (None, vec![3]));
+    cluster.sync(3);
+    assert_eq!(cluster.values(put), ["milk"]);
+}

@@ -15,6 +15,8 @@ pub(super) struct Slots {
     /// All nodes that were asked to store the write, each with the home of its slot. A node can reply when another one
     /// has replaced it. Replies of nodes that were not asked do not count.
     nodes_asked: Vec<(NodeId, NodeId)>,
+    /// The nodes that have refused the write.
+    refusals: Vec<NodeId>,
     /// The fallbacks that have refused the write with a hint, and might accept it without.
     hint_refusals: Vec<NodeId>,
 }
@@ -50,7 +52,8 @@ impl Slots {
         let fallbacks =
             fallbacks.iter().copied().filter(|node| *node != me && !homes.contains(node)).collect();
         let (slots, nodes_asked) = (Vec::with_capacity(homes.len()), Vec::with_capacity(homes.len()));
-        let mut chosen = Self { slots, fallbacks, nodes_asked, hint_refusals: Vec::new() };
+        let mut chosen =
+            Self { slots, fallbacks, nodes_asked, refusals: Vec::new(), hint_refusals: Vec::new() };
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
         for home in homes {
@@ -209,6 +212,9 @@ impl Slots {
     }
 
     pub fn record_refusal(&mut self, node: NodeId) {
+        if !self.refusals.contains(&node) {
+            self.refusals.push(node);
+        }
         for slot in self.slots.iter_mut().filter(|slot| slot.node == node) {
             slot.has_replied = true;
         }
@@ -276,7 +282,17 @@ impl Slots {
         self.slots.iter().all(|slot| slot.is_settled)
     }
 
-    /// Returns true if no further votes can arrive.
+    /// Returns whether a node that is only slow could still add a vote. A fallback that has replied in its place does not count as
+    /// a home, and may have refused.
+    pub fn awaits_vote(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
+        self.nodes_asked.iter().any(|&(node, home)| {
+            let voter = self.slots.iter().find(|slot| slot.home == home).and_then(|slot| slot.voter);
+            let could_vote = voter.is_none() || (node == home && voter != Some(home));
+            could_vote && !self.refusals.contains(&node) && !suspected(node)
+        })
+    }
+
+    /// Returns true if each slot has a reply, from its home or from the last fallback that was asked for it.
     pub fn have_all_replied(&self) -> bool {
         self.slots.iter().all(|slot| slot.has_replied)
     }

@@ -182,22 +182,22 @@ fn a_missing_record_cannot_get_a_hint() {
     assert_eq!(Update::Owe { home: HOME }.apply(None), Err(UpdateError::NotFound));
 }
 
-/// Tests the truncation of the Dynamo paper. Twelve coordinators write one key in turn, so the entry of the first
+/// Tests the truncation of the Dynamo paper. Twelve actors of one store write a key in turn, so the entry of the first
 /// one is pruned. If a replica still stores the first version, a merge with it creates exactly one false sibling.
 #[test]
 fn a_pruned_past_can_cause_one_false_sibling() {
     let mut siblings = Siblings::default();
     let mut first = Siblings::default();
-    for node in 1..=12 {
+    for turn in 1..=12 {
         let merge = Update::Merge { siblings: siblings.clone(), owed: None, policy: Policy::KeepSiblings };
         let (copy, _) = apply_update(&merge, None);
         let write = Write {
-            request: RequestId(node),
+            request: RequestId(turn),
             context: siblings.context(),
             value: Value::Tombstone.into(),
             written_at: WallTime(0),
         };
-        let mint = Actor { node: NodeId(node as u64), ..actor(1) };
+        let mint = actor(turn as u64);
         let (policy, owed) = (Policy::KeepSiblings, None);
         let put = Update::Coordinate {
             write: Arc::new(write),
@@ -211,8 +211,8 @@ fn a_pruned_past_can_cause_one_false_sibling() {
         };
         siblings = apply_update(&put, Some(&copy)).1.siblings;
         assert_eq!(siblings.versions().len(), 1);
-        assert_eq!(siblings.versions()[0].past.entries().len() as u128, (node - 1).min(10));
-        if node == 1 {
+        assert_eq!(siblings.versions()[0].past.entries().len() as u128, (turn - 1).min(10));
+        if turn == 1 {
             first = siblings.clone();
         }
     }
