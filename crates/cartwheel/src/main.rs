@@ -32,7 +32,7 @@ use clap::{Parser, Subcommand};
 
 /// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests it.
 #[derive(Parser)]
-#[command(name = "cartwheel", version, long_version = LONG_VERSION)]
+#[command(name = "cartwheel", version, long_version = cartwheel_sim::BUILD)]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -103,12 +103,6 @@ enum Command {
         dir: Option<PathBuf>,
     },
 }
-
-/// The version with the commit, if `build.rs` knows it.
-const LONG_VERSION: &str = match option_env!("CARTWHEEL_LONG_VERSION") {
-    Some(version) => version,
-    None => env!("CARGO_PKG_VERSION"),
-};
 
 fn main() -> ExitCode {
     let arguments = Cli::try_parse().unwrap_or_else(|error| usage::with_tip(error).exit());

@@ -206,6 +206,19 @@ fn ring_of_earlier_release(nodes: u64) -> Ring {
     Ring::from_parts(RingEpoch::FIRST, owners, None).unwrap()
 }
 
+pub struct DiskCopy {
+    node: u64,
+    records: BTreeMap<Key, Record>,
+    pub cluster: Arc<Cluster>,
+}
+
+impl DiskCopy {
+    /// Changes the copy as `cartwheel restore` does.
+    pub fn restored(self) -> Self {
+        Self { cluster: Arc::new(self.cluster.restored(NodeId(self.node))), ..self }
+    }
+}
+
 impl TestCluster {
     pub fn new(nodes: u64) -> Self {
         Self::founded(nodes, ring(nodes))
@@ -371,6 +384,22 @@ impl TestCluster {
         self.start(node);
         let commits = self.disks[&node].len() as u64;
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+        self.deliver_messages();
+    }
+
+    pub fn copy_disk(&self, node: u64) -> DiskCopy {
+        DiskCopy { node, records: self.disks[&node].clone(), cluster: Arc::clone(&self.clusters[&node]) }
+    }
+
+    /// Restarts all nodes at once, and those of `copies` on these copies of their disks.
+    pub fn restart_all(&mut self, copies: Vec<DiskCopy>) {
+        for DiskCopy { node, records, cluster } in copies {
+            self.disks.insert(node, records);
+            self.clusters.insert(node, cluster);
+        }
+        for node in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.start(node);
+        }
         self.deliver_messages();
     }
 

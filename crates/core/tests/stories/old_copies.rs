@@ -1,0 +1,112 @@
+//! Tests old copies of disks, and restores from backups, after all nodes were restarted.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::version::Context;
+use cartwheel_core::{Event, Quorum};
+
+use crate::LONG;
+use crate::lab::{TestCluster, key};
+
+fn delete_and_reap(cluster: &mut TestCluster) {
+    let read = cluster.get(1, Quorum::All);
+    let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+    cluster.delete_key(1, key(), context);
+    while cluster.count_events(|event| matches!(event, Event::Reaped { .. })) < 3 {
+        cluster.advance(Duration::from_millis(50));
+    }
+}
+
+fn nodes_that_started_over(cluster: &TestCluster) -> Vec<&str> {
+    cluster.log.iter().filter(|line| line.ends_with("it starts over")).map(|line| &line[..2]).collect()
+}
+
+#[test]
+fn an_old_copy_is_put_aside_after_a_power_cut_that_follows_a_reaping_at_once() {
+    for node in 1..=3 {
+        let mut cluster = TestCluster::new(3);
+        cluster.put(1, "milk", Context::EMPTY);
+        let copy = cluster.copy_disk(node);
+        delete_and_reap(&mut cluster);
+        cluster.restart_all(vec![copy]);
+        cluster.advance(LONG);
+        assert_eq!(nodes_that_started_over(&cluster), [format!("n{node}")]);
+        assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
+    }
+}
+
+#[test]
+fn an_old_copy_that_starts_before_its_peers_spreads_nothing() {
+    let mut cluster = TestCluster::new(3);
+    cluster.put(1, "milk", Context::EMPTY);
+    let copy = cluster.copy_disk(1);
+    delete_and_reap(&mut cluster);
+    cluster.cut.insert(1);
+    cluster.restart_all(vec![copy.restored()]);
+    cluster.advance(LONG);
+    assert!(cluster.status(1).serves(), "nobody has told it");
+    cluster.cut.clear();
+    let read = cluster.get(2, Quorum::All);
+    cluster.advance(LONG);
+    assert!(cluster.reply(read).unwrap().as_ref().is_err(), "the old copy has no vote");
+    assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
+}
+
+#[test]
+fn backups_from_before_and_after_a_reaping_are_restored_together() {
+    let mut cluster = TestCluster::new(3);
+    cluster.put(1, "milk", Context::EMPTY);
+    let earlier = cluster.copy_disk(1);
+    delete_and_reap(&mut cluster);
+    let backups = [earlier, cluster.copy_disk(2), cluster.copy_disk(3)];
+    cluster.restart_all(backups.map(|backup| backup.restored()).into());
+    cluster.advance(LONG);
+    assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 0);
+    assert!((1..=3).all(|node| cluster.status(node).serves()));
+}
+
+/// Only the old copies have `bread`. They are old because `milk` was reaped after they were made.
+#[test]
+fn several_old_copies_keep_a_write_that_only_they_have() {
+    for (nodes, old) in [(3, &[1, 2][..]), (5, &[1, 2]), (5, &[1, 2, 4, 5])] {
+        let mut cluster = TestCluster::new(nodes);
+        cluster.put(1, "bread", Context::EMPTY);
+        let copies = old.iter().map(|node| cluster.copy_disk(*node)).collect();
+        delete_and_reap(&mut cluster);
+        cluster.restart_all(copies);
+        cluster.advance(Duration::from_secs(10));
+        assert_eq!(cluster.count_events(|event| *event == Event::OldDataKept), old.len(), "{old:?}");
+        assert_eq!(nodes_that_started_over(&cluster), [""; 0]);
+        assert!((1..=nodes).all(|node| cluster.status(node).serves() && cluster.recovering(node) == 0));
+        let read = cluster.get(1, Quorum::All);
+        assert_eq!(cluster.values(read), ["bread"]);
+
+        cluster.events.clear();
+        cluster.restart_all(Vec::new());
+        cluster.advance(LONG);
+        assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 0, "{old:?}");
+    }
+}
+
+/// Earlier releases forget the stores of the other members when they restore a backup.
+#[test]
+fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
+    for are_stores_forgotten in [false, true] {
+        let mut cluster = TestCluster::new(3);
+        cluster.put(1, "milk", Context::EMPTY);
+        let mut backups = [1, 2].map(|node| cluster.copy_disk(node).restored());
+        for backup in backups.iter_mut().filter(|_| are_stores_forgotten) {
+            Arc::make_mut(&mut backup.cluster).members.update(NodeId(3), |member| member.boots.clear());
+        }
+        cluster.cut.insert(3);
+        cluster.lose_disk(3);
+        cluster.restart_all(backups.into());
+        cluster.advance(LONG);
+        cluster.cut.clear();
+        cluster.advance(LONG);
+        assert_eq!(cluster.count_events(|event| matches!(event, Event::PartitionRecovered { .. })), 64);
+        assert_eq!(cluster.disk(3).0, ["milk"]);
+    }
+}
