@@ -132,6 +132,8 @@ flaws! {
         ActorsOutliveStop = "actors-outlive-stop",
         /// Gets take the first `n_val` of a bucket for the only one that its keys ever had.
         FirstHomesTakenForOnly = "first-homes-taken-for-only",
+        /// A new home reports a partition as fetched while records that it has compared are not synced yet.
+        FetchCountsUnsynced = "fetch-counts-unsynced",
     }
 }
 

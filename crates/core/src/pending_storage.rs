@@ -157,6 +157,11 @@ impl PendingStorage {
             || self.unsynced.iter().any(|(_, update)| update.key == *key)
     }
 
+    /// Returns the key of the last update that may not be durable yet.
+    pub fn last_updated_key(&self) -> Option<&Key> {
+        self.keys_waiting().last().or_else(|| self.unsynced.back().map(|(_, update)| &update.key))
+    }
+
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
         self.waiting.iter().filter_map(|(_, _, update)| update.as_ref().map(|update| &update.key))

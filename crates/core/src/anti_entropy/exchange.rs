@@ -31,11 +31,13 @@ use crate::background::{Admission, LastStep};
 use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
+use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::message::{AntiEntropyMessage, Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
+use crate::replica::Update;
 use crate::ring::Partition;
 use crate::storage::{StorageError, StorageOp};
 use crate::time::Instant;
@@ -81,6 +83,8 @@ struct Exchange {
     open_question: Option<OpId>,
     /// Some key could not be read or written, so the node may still lack data of the partition.
     is_incomplete: bool,
+    /// This is true once a fetch has reached its last step: it waits until all that it has compared is durable.
+    has_awaited_sync: bool,
     nodes_sent: Vec<TreeNode>,
     /// The tree nodes that remain to be compared, the next ones last, so that the search goes down the tree first.
     nodes_left: Vec<TreeNode>,
@@ -183,6 +187,7 @@ impl Exchanges {
             purpose,
             open_question: None,
             is_incomplete: false,
+            has_awaited_sync: false,
             nodes_sent: Vec::new(),
             nodes_left: alloc::vec![TreeNode::ROOT],
             leaves_left: VecDeque::new(),
@@ -395,7 +400,16 @@ impl Exchanges {
     }
 
     fn finish(&mut self, cx: &mut Cx) {
-        if let Some(exchange) = &self.running {
+        if let Some(exchange) = &mut self.running {
+            // A record that was found equal may have come with a put, and a crash would still take it away.
+            if exchange.purpose != Purpose::Compare
+                && !core::mem::replace(&mut exchange.has_awaited_sync, true)
+                && !cx.has(Flaw::FetchCountsUnsynced)
+                && let Some(key) = cx.env.pending_storage.last_updated_key().cloned()
+            {
+                exchange.repairs.merges_in_flight += 1;
+                return cx.apply(key, Update::Confirm, Waiter::ExchangeMerge { op: exchange.op });
+            }
             self.slow_repairs.remove(&(exchange.partition, exchange.peer));
         }
         if let Some(exchange) = self.stop(cx)

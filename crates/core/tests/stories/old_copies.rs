@@ -67,16 +67,16 @@ fn backups_from_before_and_after_a_reaping_are_restored_together() {
     assert!((1..=3).all(|node| cluster.status(node).serves()));
 }
 
-/// Only the old copies have `bread`. They are old because `milk` was reaped after they were made.
+/// The copies cannot tell whether `bread` was reaped, or has never reached the third home.
 #[test]
-fn several_old_copies_keep_a_write_that_only_they_have() {
+fn several_old_copies_keep_what_only_they_have() {
     for (nodes, old) in [(3, &[1, 2][..]), (5, &[1, 2]), (5, &[1, 2, 4, 5])] {
         let mut cluster = TestCluster::new(nodes);
         cluster.put(1, "bread", Context::EMPTY);
         let copies = old.iter().map(|node| cluster.copy_disk(*node)).collect();
         delete_and_reap(&mut cluster);
         cluster.restart_all(copies);
-        cluster.advance(Duration::from_secs(10));
+        cluster.advance(3 * LONG);
         assert_eq!(cluster.count_events(|event| *event == Event::OldDataKept), old.len(), "{old:?}");
         assert_eq!(nodes_that_started_over(&cluster), [""; 0]);
         assert!((1..=nodes).all(|node| cluster.status(node).serves() && cluster.recovering(node) == 0));

@@ -355,7 +355,9 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
         node.run(|cx| reaper.on_agree(cx, from, op, &keys, fence));
         assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (0, 0));
     }
+    assert!(!reaper.has_drops());
     agree(&mut node, &mut reaper, &[last], &question, &keys);
+    node.run(|cx| reaper.release_drops(cx));
     assert_eq!((node.take_storage_ops().len(), node.take_sent().len()), (1, 2));
 }
 
@@ -372,6 +374,7 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     let (both, one) = (keys(&tombstones), keys(&tombstones[..1]));
     agree(&mut node, &mut reaper, &[OTHERS[0]], &second_question, &one);
     agree(&mut node, &mut reaper, &[ME, OTHERS[1], OTHERS[2], OTHERS[3]], &second_question, &both);
+    node.run(|cx| reaper.release_drops(cx));
     let drops: Vec<Key> = node.take_updates().into_iter().map(|(key, _)| key).collect();
     assert_eq!(drops, one);
     node.take_sent();
