@@ -18,6 +18,9 @@ use crate::time::WallTime;
 /// The maximum number of siblings of one key that a coordinator leaves. Merges can exceed it, because coordinators that
 /// do not know of each other's writes each accept this many.
 pub const SIBLINGS_MAX: usize = 256;
+/// From this length on, the past of a replaced version is not added again to that of its successor. Otherwise pasts
+/// would grow for ever on homes that only merge.
+const LONG_PAST_ENTRIES: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Value {
@@ -280,7 +283,14 @@ impl Siblings {
         let Some(latest) = versions.clone().max_by_key(|version| (version.written_at, version.dot)) else {
             return Self::default();
         };
-        let known = versions.clone().flat_map(|version| version.past.entries().iter().chain([&version.dot]));
+        // A long past that the latest version has replaced may have been pruned on purpose.
+        let is_pruned = |version: &&Version| {
+            version.past.entries().len() >= LONG_PAST_ENTRIES && latest.past.contains(version.dot)
+        };
+        let known = versions
+            .clone()
+            .filter(|version| !is_pruned(version))
+            .flat_map(|version| version.past.entries().iter().chain([&version.dot]));
         // A past can only contain the earlier dots of its own actor.
         let before_latest = |dot: &Dot| match dot.actor == latest.dot.actor {
             true => Dot { counter: dot.counter.min(latest.dot.counter - 1), ..*dot },

@@ -25,7 +25,7 @@ impl Gossip {
         }
         if self.startup.remaining_data == RemainingData::Unknown
             && has_remaining_data(cx.env)
-            && Self::has_lost_disk(cx, theirs)
+            && Self::last_boot_of_unknown_store(cx, theirs).is_some()
         {
             self.startup.remaining_data = RemainingData::Untrusted { since: cx.time() };
             self.start_yielding(cx, cx.env.boot.number);

@@ -8,7 +8,9 @@ use super::{Record, UpdateError, Write, WriteContent};
 use crate::datatype::{MergedValue, Mutation, Op};
 use crate::flaw::Flaw;
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Dot, Policy, Value, Version, VersionVector, pruned, pruned_by_counter};
+use crate::version::{
+    Actor, Context, Dot, Policy, Siblings, Value, Version, VersionVector, pruned, pruned_by_counter,
+};
 
 impl Record {
     /// Issues a dot for `write`, and adds the write to the record. It returns the dot. The dot belongs to the actor
@@ -45,7 +47,18 @@ impl Record {
         };
         self.last_dot = Some(dot);
         let version = Version { dot, past, request: write.request, written_at, value };
-        self.siblings = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
+        let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
+        let before = core::mem::replace(&mut self.siblings, state);
+        // A version that wins by its time takes in the pasts of the losers.
+        if let [winner] = self.siblings.versions()
+            && policy != Policy::KeepSiblings
+            && winner.past.entries().len() > past_entries_max
+            && !before.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
+        {
+            let parents: Vec<Actor> = before.versions().iter().map(|version| version.dot.actor).collect();
+            let past = pruned(&winner.past, &parents, past_entries_max);
+            self.siblings = Siblings::from_versions(alloc::vec![Version { past, ..winner.clone() }]);
+        }
         Ok(dot)
     }
 

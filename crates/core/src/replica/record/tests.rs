@@ -267,3 +267,30 @@ fn check_that_elements_stay_deleted_after(last: Value) {
     };
     assert_eq!(set.elements().collect::<Vec<_>>(), ["new"]);
 }
+
+/// Each write has a new actor, as after a restart. The second record only merges.
+#[test]
+fn pasts_stay_short_under_last_write_wins() {
+    let (mut coordinator, mut replica) = (None, None);
+    for number in 1..=300 {
+        let (request, written_at) = (RequestId(number.into()), WallTime(number));
+        let write = Write { request, context: Context::EMPTY, value: Value::Tombstone.into(), written_at };
+        let (policy, owed) = (Policy::LastWriteWins, None);
+        let put = Update::Coordinate {
+            write: Arc::new(write),
+            made: None,
+            mint: actor(number),
+            continuous_since: u64::MAX,
+            past_entries_max: 100,
+            owed,
+            policy,
+            flaw: None,
+        };
+        let (record, Change { siblings, .. }) = put.apply(coordinator.as_ref()).unwrap();
+        coordinator = record;
+        replica = Update::Merge { siblings, owed, policy }.apply(replica.as_ref()).unwrap().0;
+    }
+    for record in [coordinator, replica] {
+        assert_eq!(record.unwrap().siblings.versions()[0].past.entries().len(), 100);
+    }
+}
