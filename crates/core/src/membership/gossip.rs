@@ -118,12 +118,13 @@ impl Gossip {
     }
 
     /// Checks whether the state was sent and saved, no ring change is in progress, and this node has reported that it
-    /// uses the current ring.
+    /// uses the current ring. A leaving member that is no home any more has yet to report that it has left.
     pub fn is_idle(&self, cluster: &Cluster, me: NodeId) -> bool {
         let seen = cluster.members.get(&me).map(|member| member.progress.seen);
         !self.has_news
             && self.saving.is_none()
             && cluster.ring.phase().is_none()
+            && (cluster.status(me) != Some(MemberStatus::Leaving) || cluster.ring.members().contains(&me))
             && (seen == Some(cluster.ring.version()) || !cluster.is_active(me))
     }
 
