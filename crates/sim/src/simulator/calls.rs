@@ -12,6 +12,7 @@ use crate::scenario::Span;
 pub(super) struct Call {
     pub client: usize,
     pub node: u32,
+    pub sent_ns: u64,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -36,7 +37,10 @@ impl Simulator<'_> {
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
-        self.calls.insert(call, Call { client, node, has_reached_node: false, expires_ns, seed });
+        self.calls.insert(
+            call,
+            Call { client, node, sent_ns: self.now, has_reached_node: false, expires_ns, seed },
+        );
         let timeout = ask.timeout.map(Span::duration);
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));

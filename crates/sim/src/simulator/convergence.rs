@@ -124,7 +124,7 @@ impl Simulator<'_> {
         down.into_iter().chain(work.map(move |(what, count)| format!("n{node} has {count} {what}")))
     }
 
-    fn cluster_states_agree(&self) -> bool {
+    pub(super) fn cluster_states_agree(&self) -> bool {
         // Nodes that have left the cluster get no updates of its state any more.
         let members = self.processes.iter().filter_map(Process::status).filter(|status| {
             let own = status.cluster().status(status.node());

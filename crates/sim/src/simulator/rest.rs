@@ -56,9 +56,10 @@ impl Simulator<'_> {
     pub(super) fn continue_rest(&mut self) {
         let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
         let is_overdue = self.rest.began_ns.is_some_and(|ns| self.now > ns + rest_ns + ACTIVITY_NS_MAX);
-        let has_read = self.continue_final_reads();
-        if !has_read || rest_ns == 0 {
-            self.converged = has_read || is_overdue;
+        // The run must not end while members pass on a new state, such as how much a store holds.
+        let may_end = self.continue_final_reads() && (rest_ns > 0 || self.cluster_states_agree());
+        if !may_end || rest_ns == 0 {
+            self.converged = may_end || is_overdue;
             return;
         }
         // Each key is read about twice during the phase.

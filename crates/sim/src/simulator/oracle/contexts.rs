@@ -30,10 +30,11 @@ impl ContextOracle {
         of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
     }
 
-    /// Returns the writes of the actor of `last` up to that dot, the latest one first.
-    pub fn writes_through(&self, key: &Key, last: Dot) -> impl Iterator<Item = WriteId> {
+    /// Returns the writes of the actor of `last` that have counters above `after`, up to that dot.
+    pub fn writes_between(&self, key: &Key, after: u64, last: Dot) -> impl Iterator<Item = WriteId> {
         let of_actor = self.writes.get(key).and_then(|writes| writes.get(&last.actor)).into_iter().flatten();
-        of_actor.rev().filter(move |(counter, ..)| *counter <= last.counter).map(|(_, write, _)| *write)
+        let later = of_actor.rev().take_while(move |(counter, ..)| *counter > after);
+        later.filter(move |(counter, ..)| *counter <= last.counter).map(|(_, write, _)| *write)
     }
 
     pub fn on_request(&mut self, node: NodeId, call: CallId, key: &Key) {

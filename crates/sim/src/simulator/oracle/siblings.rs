@@ -3,7 +3,7 @@
 //!
 //! A write is exempt if its own dot was pruned from a past, or if its client has repeated it and it was done twice.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
@@ -18,13 +18,15 @@ use crate::simulator::workload::Truth;
 pub struct SiblingOracle {
     /// The writes whose dots a coordinator has rightly pruned from a past.
     forgotten: BTreeSet<WriteId>,
+    /// The highest counter of each actor that was pruned.
+    pruned_through: BTreeMap<(Key, Actor), u64>,
     /// The deleted writes that a node has kept on an old copy of its disk, because the others lacked data too.
     pub revived: BTreeSet<WriteId>,
 }
 
 impl SiblingOracle {
     /// A coordinator has applied a write with `context`, and may keep `entries_max` entries of its past. It must not
-    /// prune an actor while it keeps an older one of the same store that has no version in the record.
+    /// prune the newest actor of a store, nor any other while it keeps an older one that has no version in the record.
     pub fn on_coordinated(
         &mut self,
         contexts: &ContextOracle,
@@ -47,12 +49,15 @@ impl SiblingOracle {
         // In a bucket with one value, a write also replaces versions that are not in its context.
         let replaced = before.versions().iter().filter(|version| past.contains(version.dot));
         let known = context.entries().iter().chain(replaced.flat_map(|version| version.past.entries()));
-        let is_pruned = |dot: &&Dot| !past.contains(**dot) && !keeps_older(dot.actor);
+        let keeps_newer = |pruned: Actor| {
+            past.entries().iter().any(|kept| kept.actor.store == pruned.store && kept.actor > pruned)
+        };
+        let is_pruned =
+            |dot: &&Dot| !past.contains(**dot) && keeps_newer(dot.actor) && !keeps_older(dot.actor);
         for last in known.filter(is_pruned) {
-            // The earlier writes of the actor were forgotten together with the latest one that is known here.
-            let new = contexts.writes_through(key, *last).take_while(|write| !self.forgotten.contains(write));
-            let new: Vec<WriteId> = new.collect();
-            self.forgotten.extend(new);
+            let through = self.pruned_through.entry((key.clone(), last.actor)).or_default();
+            self.forgotten.extend(contexts.writes_between(key, *through, *last));
+            *through = last.counter.max(*through);
         }
     }
 

@@ -3,6 +3,7 @@
 use cartwheel_check::{
     Delays, Exemption, Failure, Judgement, KeyKind, Observations, Outage, Part, judge_guarantees,
 };
+use cartwheel_core::datatype::Refusal;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::{ClientError, ClientOp, Needs};
 
@@ -69,16 +70,21 @@ impl Simulator<'_> {
             cluster.is_active(id) && process.status().is_none_or(|status| status.serves())
         };
         let homes = cluster.ring.write_home_sets(cluster.ring.partition(request.key.token()), needs.n);
+        let timeout_ns = request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
+        // A node reports a refusal as an early timeout if it had offered the write to another node that stayed silent.
+        let is_refusal =
+            self.oracle.size_refusal_ns >= Some(call.sent_ns) && self.now - call.sent_ns < timeout_ns;
         let failure = Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
             limit: match error {
-                Some(ClientError::SiblingsTooLarge { .. } | ClientError::Refused(_)) => {
-                    Some(Exemption::SizeLimit)
-                }
+                Some(
+                    ClientError::SiblingsTooLarge { .. } | ClientError::Refused(Refusal::TooLarge { .. }),
+                ) => Some(Exemption::SizeLimit),
+                Some(ClientError::Timeout { got: 0, .. }) if is_refusal => Some(Exemption::SizeLimit),
                 Some(ClientError::Overloaded { .. }) => Some(Exemption::Overloaded),
                 _ => None,
             },
-            timeout_ns: request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns(),
+            timeout_ns,
             w: needs.total.into(),
             pw: if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }.into(),
             members: (1..=self.processes.len() as u32).filter(is_member).collect(),
