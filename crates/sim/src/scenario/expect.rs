@@ -17,6 +17,9 @@ pub struct ExpectSpec {
     pub lost_writes_max: Option<u64>,
     /// A key counts if its replicas differ at the end of the run.
     pub diverged_keys_max: u64,
+    /// The maximum number of gets that miss a write which was acknowledged before they began. The default is unlimited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale_reads_max: Option<u64>,
     /// The minimum share of successful requests.
     pub availability_min: Probability,
     /// The minimum number of events of each kind. A run without hints, for example, proves nothing about hint delivery.

@@ -5,7 +5,7 @@ use std::iter;
 use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::ClusterDigest;
+use cartwheel_core::membership::{ClusterDigest, MemberStatus};
 use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::{Key, Status};
@@ -116,6 +116,10 @@ impl Simulator<'_> {
                 ("records to mend", status.mending()),
                 ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
                 ("pending membership updates", usize::from(!status.membership_idle())),
+                (
+                    "unfinished departures",
+                    usize::from(status.cluster().status(status.node()) == Some(MemberStatus::Leaving)),
+                ),
                 ("live members that it suspects or considers down", self.misjudged_members(&status)),
             ]
         });

@@ -56,7 +56,7 @@ impl Simulator<'_> {
     pub(super) fn continue_rest(&mut self) {
         let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
         let is_overdue = self.rest.began_ns.is_some_and(|ns| self.now > ns + rest_ns + ACTIVITY_NS_MAX);
-        // The run must not end while members pass on a new state, such as how much a store holds.
+        // The run must not end while members pass on a new state of the cluster.
         let may_end = self.continue_final_reads() && (rest_ns > 0 || self.cluster_states_agree());
         if !may_end || rest_ns == 0 {
             self.converged = may_end || is_overdue;

@@ -216,6 +216,11 @@ impl Report {
         if scenario.cluster.converges() {
             found.extend(at_most("keys diverged", self.diverged_keys, expect.diverged_keys_max));
         }
+        found.extend(
+            expect
+                .stale_reads_max
+                .and_then(|max| at_most("stale reads", self.count(Counter::StaleReads), max)),
+        );
         found.extend(at_most("hints left", self.hints_left, 0));
         found.extend(at_most("things unfinished", self.unfinished.len() as u64, 0));
         for (promise, broken) in self.promises.iter().filter(|(it, _)| self.has_checked(&it.to_string())) {
