@@ -9,7 +9,7 @@ use std::process::Output;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, cartwheel, wait_until};
-use crate::format_1::unpack;
+use crate::formats::unpack;
 use crate::http::{get, put};
 
 const KEYS: usize = 20;
@@ -135,7 +135,7 @@ fn a_node_without_a_flight_recorder_records_nothing() {
 #[test]
 fn a_boot_begins_after_the_previous_one_of_its_node() {
     let dir = tempfile::tempdir().expect("a directory");
-    unpack("data.tar.gz", dir.path());
+    unpack("1/data.tar.gz", dir.path());
     let segments = dir.path().join("data/flight");
     fs::copy(segments.join("000000.rec"), segments.join("000001.rec")).expect("copied");
     let flight = replay(&[segments], &["--json"]);
@@ -159,7 +159,7 @@ fn a_directory_without_any_readable_recording_is_an_error() {
 #[test]
 fn an_unreadable_subdirectory_does_not_stop_the_replay() {
     let dir = tempfile::tempdir().expect("a directory");
-    unpack("data.tar.gz", dir.path());
+    unpack("1/data.tar.gz", dir.path());
     let unreadable = dir.path().join("data/lost+found");
     fs::create_dir(&unreadable).expect("created");
     fs::set_permissions(&unreadable, Permissions::from_mode(0o000)).expect("closed");

@@ -12,7 +12,7 @@ mod degraded;
 mod deploy;
 mod dev;
 mod flight;
-mod format_1;
+mod formats;
 mod http;
 mod http_golden;
 mod https;

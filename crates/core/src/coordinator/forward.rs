@@ -215,12 +215,14 @@ impl ForwardedPuts {
         }
         if let Some(&silent) = forward.undecided.last() {
             cx.record_missed_reply(silent, forward.sent_at);
+            let member = cx.env.cluster.members.get(&silent);
+            let awaits_permission = member.is_some_and(|member| member.contact.value.knows_offers());
+            forward.put.may_be_done |= !awaits_permission || skips_handshake(cx);
         }
         if cx.has(Flaw::RetryNewCoordinator) {
             let request = RequestId(u128::from(cx.random()) << 64);
             Arc::make_mut(&mut forward.put.write).request = request;
         }
-        forward.put.may_be_done = true;
         if forward.candidates.is_empty() {
             // The offers may have been lost.
             forward.candidates = forward.undecided.iter().rev().copied().collect();
@@ -269,8 +271,7 @@ impl ForwardedPut {
         let (request, key, needs, value) = (write.request, key.clone(), *needs, write.value.clone());
         let (context, time_left) = (write.context.forwarded(write.written_at), expires_at.since(cx.time()));
         cx.event(Event::Forwarded { key: key.clone(), to });
-        let planted_bugs = [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator];
-        let message = if planted_bugs.into_iter().any(|flaw| cx.has(flaw)) {
+        let message = if skips_handshake(cx) {
             ForwardMessage::Request { op, request, key, context, value, needs, time_left }
         } else {
             ForwardMessage::Offer { op, request, key, context, value, needs, time_left }
@@ -340,6 +341,10 @@ fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
     candidates.reverse();
     candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
     candidates
+}
+
+fn skips_handshake(cx: &Cx) -> bool {
+    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator].into_iter().any(|flaw| cx.has(flaw))
 }
 
 /// Returns whether `error` says that one node could not begin the put, although another node might.

@@ -554,7 +554,8 @@ impl Get {
     /// Checks Riak's basic quorum: a majority of homes does not have the key, and no node has returned a copy.
     fn is_not_found_early(&self) -> bool {
         let majority = usize::from(self.tally.needs().n / 2 + 1);
-        self.not_found.basic_quorum && self.merged.is_empty() && self.homes_without_key() >= majority
+        let NotFoundRules { notfound_ok, basic_quorum } = self.not_found;
+        basic_quorum && !notfound_ok && self.merged.is_empty() && self.homes_without_key() >= majority
     }
 
     /// Returns the result of a get whose quorum is not met, although no node is left to ask. It returns `None` if a
@@ -589,6 +590,8 @@ impl Get {
     }
 
     fn respond(&mut self, cx: &mut Cx, result: Result<Answer, ClientError>) -> CheckedPut {
+        // The remaining replies only serve read repair.
+        self.expires_at = self.expires_at.min(cx.time() + cx.env.config.request_timeout);
         match self.caller.take()? {
             GetCaller::Client(call) => {
                 cx.reply(call, result);

@@ -11,10 +11,12 @@ use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId};
 use crate::message::{ForwardMessage, Message};
+use crate::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Offers {
-    by_ticket: BTreeMap<OpId, (Caller, PutRequest)>,
+    /// Each put has the time at which this node forgets it.
+    by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
     value_bytes: u64,
 }
 
@@ -27,24 +29,26 @@ impl Offers {
         self.value_bytes < WAITING_VALUE_BYTES_MAX
     }
 
-    /// Holds the put until its time is up, and tells the node `from` that this node is ready.
+    /// Holds the put, and tells the node `from` that this node is ready. That node answers at once unless it fails, so the put is not
+    /// held for a long timeout.
     pub fn add(&mut self, cx: &mut Cx, from: NodeId, op: OpId, put: PutRequest) {
         let ticket = cx.next_op();
-        cx.arm(put.expires_at, Timer::Offer(ticket));
+        let until = put.expires_at.min(cx.time() + cx.env.config.request_timeout);
+        cx.arm(until, Timer::Offer(ticket));
         self.value_bytes += put.write.value.value_bytes();
-        self.by_ticket.insert(ticket, (Caller::Peer { node: from, op }, put));
+        self.by_ticket.insert(ticket, (Caller::Peer { node: from, op }, put, until));
         cx.send(from, Message::Forward(ForwardMessage::Ready { op, ticket }));
     }
 
     /// Uses up a ticket of `caller`, and returns its put.
     pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
-        self.by_ticket.get(&ticket).filter(|(owner, _)| *owner == caller)?;
+        self.by_ticket.get(&ticket).filter(|(owner, ..)| *owner == caller)?;
         self.remove(cx, ticket)
     }
 
     pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {
-        let (_, put) = self.by_ticket.remove(&ticket)?;
-        cx.disarm(put.expires_at, Timer::Offer(ticket));
+        let (_, put, until) = self.by_ticket.remove(&ticket)?;
+        cx.disarm(until, Timer::Offer(ticket));
         self.value_bytes -= put.write.value.value_bytes();
         Some(put)
     }

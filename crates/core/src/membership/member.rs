@@ -71,7 +71,7 @@ impl fmt::Display for MemberStatus {
 pub struct Contact {
     pub name: String,
     /// The address at which the member listens to peers, in the format of the driver. The core appends
-    /// `,ring=homes`, so the driver must ignore what follows the last comma if it does not know it.
+    /// fields such as `,ring=homes`, so the driver must ignore what follows a comma if it does not know it.
     pub address: String,
 }
 
@@ -95,11 +95,18 @@ impl Contact {
     /// would get lost there, and nodes of two releases would never have the same state.
     const RING_FIELD: &str = "ring=homes";
 
-    /// Returns this contact with `RING_FIELD` in its address.
+    /// The field by which a member tells that it executes an offered put only with permission.
+    const OFFER_FIELD: &str = "forward=offer";
+
+    /// Returns this contact with both fields in its address. Earlier releases expect `RING_FIELD` last.
     pub(super) fn published(&self) -> Self {
         let separator = if self.address.is_empty() { "" } else { "," };
-        let address = alloc::format!("{}{separator}{}", self.address, Self::RING_FIELD);
+        let address = alloc::format!("{}{separator}{},{}", self.address, Self::OFFER_FIELD, Self::RING_FIELD);
         Self { name: self.name.clone(), address }
+    }
+
+    pub(crate) fn knows_offers(&self) -> bool {
+        self.address.split(',').any(|field| field == Self::OFFER_FIELD)
     }
 
     /// Checks whether the member can read rings that list all homes of each partition.

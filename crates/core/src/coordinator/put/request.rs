@@ -20,7 +20,7 @@ pub(crate) struct PutRequest {
     pub write: Arc<Write>,
     pub needs: Needs,
     pub expires_at: Instant,
-    /// This is true if another node has not answered an offer of the put. A node of an earlier release may have executed it.
+    /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
     pub may_be_done: bool,
     /// This is true if the local data type has refused the change before, and the node has read the key since.
     pub was_refused: bool,

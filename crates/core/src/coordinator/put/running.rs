@@ -262,9 +262,12 @@ impl Put {
         for home in self.slots.homes_waiting_for(node) {
             let suspected = |node| cx.env.is_unavailable(node);
             let key = &self.request.key;
+            // The limit for hints must not cost the vote of a copy that is stored already.
+            let needs_vote =
+                self.request.needs.sloppy && !self.callers.is_empty() && self.slots.has_spare_copy(cx.me());
             match self.slots.next_fallback(cx.env.config.node, home, suspected) {
                 Some(fallback) => self.send(cx, op, fallback, Some(home)),
-                None if !cx.may_store_hint(home, key) => self.slots.record_missing_hint(home),
+                None if !needs_vote && !cx.may_store_hint(home, key) => self.slots.record_missing_hint(home),
                 None => cx.apply(key.clone(), Update::Owe { home }, Waiter::PutHint { op, home }),
             }
         }

@@ -7,7 +7,7 @@ use crate::coordinator::quorum::HomeSet;
 use crate::id::NodeId;
 use crate::ring::Placement;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Slots {
     slots: Vec<Slot>,
     /// The fallbacks that were not asked yet, in the order of the preference list.
@@ -19,6 +19,8 @@ pub(super) struct Slots {
     refusals: Vec<NodeId>,
     /// The fallbacks that have refused the write with a hint, and might accept it without.
     hint_refusals: Vec<NodeId>,
+    /// The same fallbacks, even after they were asked again. A further refusal may be a late one of the write with the hint.
+    full_fallbacks: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,8 +54,7 @@ impl Slots {
         let fallbacks =
             fallbacks.iter().copied().filter(|node| *node != me && !homes.contains(node)).collect();
         let (slots, nodes_asked) = (Vec::with_capacity(homes.len()), Vec::with_capacity(homes.len()));
-        let mut chosen =
-            Self { slots, fallbacks, nodes_asked, refusals: Vec::new(), hint_refusals: Vec::new() };
+        let mut chosen = Self { slots, fallbacks, nodes_asked, ..Self::default() };
         let mut hint_home = (!homes.contains(&me)).then(|| homes[0]);
         let mut coordinator_has_slot = hint_home.is_none() || !sloppy;
         for home in homes {
@@ -117,7 +118,8 @@ impl Slots {
                 self.nodes_asked.extend(further.map(|fallback| (fallback, home)));
                 let fallbacks = self.nodes_asked.iter().filter(|(node, of)| *of == home && *node != home);
                 let available = fallbacks.filter(|(node, _)| *node != me && !suspected(*node));
-                writes.extend(available.map(|(node, _)| (*node, Some(home))));
+                let hint_home = |node| (!self.full_fallbacks.contains(node)).then_some(home);
+                writes.extend(available.map(|(node, _)| (*node, hint_home(node))));
             }
         }
         writes
@@ -162,12 +164,17 @@ impl Slots {
     /// the home of that slot. It returns the sets of homes in which the vote counts. It returns `None` if there is no
     /// such slot, or if `me` is a home or has a vote already.
     pub fn assign_coordinator_vote(&mut self, me: NodeId) -> Option<HomeSet> {
-        if self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me)) {
+        if !self.has_spare_copy(me) {
             return None;
         }
         let slot = self.slots.iter_mut().find(|slot| slot.has_local_hint && slot.voter.is_none())?;
         slot.voter = Some(me);
         Some(slot.sets)
+    }
+
+    /// Returns whether `me` holds a copy that has no vote yet, and could get one with a hint.
+    pub fn has_spare_copy(&self, me: NodeId) -> bool {
+        !self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me))
     }
 
     /// Returns the number of votes that the homes of the other set add to `set`. Each of them replaces a home that has not
@@ -224,6 +231,7 @@ impl Slots {
     pub fn record_overload(&mut self, node: NodeId) {
         if self.pending_write(node).flatten().is_some() {
             self.hint_refusals.push(node);
+            self.full_fallbacks.push(node);
         }
     }
 
@@ -288,7 +296,8 @@ impl Slots {
         self.nodes_asked.iter().any(|&(node, home)| {
             let voter = self.slots.iter().find(|slot| slot.home == home).and_then(|slot| slot.voter);
             let could_vote = voter.is_none() || (node == home && voter != Some(home));
-            could_vote && !self.refusals.contains(&node) && !suspected(node)
+            let has_refused = self.refusals.contains(&node) && !self.full_fallbacks.contains(&node);
+            could_vote && !has_refused && !suspected(node)
         })
     }
 

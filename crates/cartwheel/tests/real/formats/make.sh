@@ -1,12 +1,12 @@
 #!/bin/sh
-# Creates data.tar.gz and backup.tar.gz again. Run it with the binary of the old release:
+# Creates data.tar.gz and backup.tar.gz in the folder of a format. Run it with the binary of the release that wrote it:
 #
-#     unshare -rn ./make.sh /path/to/cartwheel
+#     unshare -rn ./make.sh /path/to/cartwheel 2
 #
 # `unshare` creates a separate network. So the nodes can use addresses where nothing listens on other machines. The data contains them.
 set -eu
 cartwheel=$(realpath "$1")
-here=$(realpath "$(dirname "$0")")
+here=$(realpath "$2")
 ip link set lo up
 cd "$(mktemp -d)"
 member() {

@@ -1,5 +1,5 @@
-//! Tests that this version can open the data, a backup and a recording of the first release. These files were written
-//! by `format_1/make.sh` with the binary of commit 3bf0cfc.
+//! Tests that this version can open the data, a backup and a recording of each earlier release. `formats/make.sh` has written
+//! those of format 1 with the binary of commit 3bf0cfc, and those of format 2 with that of commit 91872ac.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,7 +15,7 @@ fn node(dir: &tempfile::TempDir) -> Node {
 }
 
 pub fn unpack(archive: &str, to: &Path) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/format_1").join(archive);
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/real/formats").join(archive);
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(to).status().expect("tar");
     assert!(unpacked.success());
 }
@@ -44,19 +44,31 @@ fn assert_is_complete(node: &Node) {
 }
 
 #[test]
-fn a_data_directory_of_the_first_release_opens_completely() {
+fn format_1_opens_completely() {
+    open_data("1");
+    restore_backup("1");
+    show_recording("1", 152);
+}
+
+#[test]
+fn format_2_opens_completely() {
+    open_data("2");
+    restore_backup("2");
+    show_recording("2", 124);
+}
+
+fn open_data(format: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = node(&dir);
-    unpack("data.tar.gz", node.dir());
+    unpack(&format!("{format}/data.tar.gz"), node.dir());
     node.start();
     assert_is_complete(&node);
 }
 
-#[test]
-fn a_backup_of_the_first_release_is_restored_completely() {
+fn restore_backup(format: &str) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = node(&dir);
-    unpack("backup.tar.gz", dir.path());
+    unpack(&format!("{format}/backup.tar.gz"), dir.path());
     let backup = dir.path().join("old");
     let restored = cartwheel().arg("restore").arg(backup).arg("--config").arg(node.config()).output();
     let restored = restored.expect("the binary");
@@ -65,10 +77,9 @@ fn a_backup_of_the_first_release_is_restored_completely() {
     assert_is_complete(&node);
 }
 
-#[test]
-fn a_recording_of_the_first_release_is_shown_completely() {
+fn show_recording(format: &str, inputs: u64) {
     let dir = tempfile::tempdir().expect("a directory");
-    unpack("data.tar.gz", dir.path());
+    unpack(&format!("{format}/data.tar.gz"), dir.path());
     let [page, trace] = ["page.html", "trace.jsonl"].map(|name| dir.path().join(name));
     let mut replay = cartwheel();
     replay.args(["replay", "--json", "--flight"]).arg(dir.path().join("data/flight"));
@@ -76,7 +87,7 @@ fn a_recording_of_the_first_release_is_shown_completely() {
     // The outputs of this release differ.
     assert_eq!(replayed.status.code(), Some(1), "{replayed:?}");
     let flight: serde_json::Value = serde_json::from_slice(&replayed.stdout).expect("JSON");
-    assert_eq!(flight["boots"][0]["inputs_read"], 152, "{flight}");
+    assert_eq!(flight["boots"][0]["inputs_read"], inputs, "{flight}");
     let [page, trace] = [page, trace].map(|path| std::fs::read_to_string(path).expect("written"));
     for key in ["siblings", "indexed", "deleted", "owed"] {
         assert!(page.contains(&format!("\"carts/{key}\"")), "{key}");
