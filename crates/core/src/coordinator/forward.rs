@@ -344,7 +344,9 @@ fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
 }
 
 fn skips_handshake(cx: &Cx) -> bool {
-    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator].into_iter().any(|flaw| cx.has(flaw))
+    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator]
+        .into_iter()
+        .any(|flaw| cx.has(flaw))
 }
 
 /// Returns whether `error` says that one node could not begin the put, although another node might.
