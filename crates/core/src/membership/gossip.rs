@@ -369,7 +369,9 @@ impl Gossip {
         if self.startup_state() == StartupState::Yielding {
             let is_whole = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
             self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
-            self.startup.peers_fence = self.startup.peers_fence.max(ready.then_some(theirs.fence));
+            if ready {
+                self.startup.note_state(cx.env, theirs);
+            }
             return self.start_over_when_safe(cx);
         }
         let is_lost = Self::lacks_data(cx, theirs);

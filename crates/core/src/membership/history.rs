@@ -10,6 +10,7 @@ use super::props::Props;
 use super::register::Register;
 
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
+const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
 const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
 
 impl Cluster {
@@ -25,6 +26,15 @@ impl Cluster {
 
     pub(super) fn forget_reapings(&mut self) {
         self.metadata.remove(REAPING_ENTRY);
+    }
+
+    /// Returns a number that rises when a member keeps an old copy of its disk.
+    pub(super) fn kept_copies(&self) -> u64 {
+        self.metadata.get(KEPT_COPIES_ENTRY).map_or(0, |entry| entry.count)
+    }
+
+    pub(super) fn record_kept_copy(&mut self) {
+        self.record(KEPT_COPIES_ENTRY, self.kept_copies().saturating_add(1));
     }
 
     /// Records the buckets and bucket types whose first properties have another `n_val` in `other`. Call this before
@@ -64,5 +74,5 @@ fn homes_entry(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
 
 /// Checks whether an entry with this name is a fact of this module.
 pub(super) fn is_history(name: &[u8]) -> bool {
-    name == REAPING_ENTRY || name.starts_with(&HOMES_ENTRY_PREFIX)
+    name == REAPING_ENTRY || name == KEPT_COPIES_ENTRY || name.starts_with(&HOMES_ENTRY_PREFIX)
 }

@@ -15,6 +15,7 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
+use super::cluster::Cluster;
 use super::store_copies::{NotReadyReason, StoreMark};
 use crate::boundary::Quorum;
 use crate::cx::Env;
@@ -60,7 +61,9 @@ pub(super) struct StartupCheck {
     /// The time at which this node has found that the other members cannot do without its data.
     needed_since: Option<Instant>,
     /// The highest fence of the peers that take part, as they have reported it to this node while it yields.
-    pub peers_fence: Option<u64>,
+    peers_fence: Option<u64>,
+    /// This is true if another member has kept an old copy since this disk was saved.
+    has_peer_kept_copy: bool,
     /// The peers whose state does not show that this disk is an old copy.
     pub compared_with: BTreeSet<NodeId>,
 }
@@ -123,6 +126,13 @@ impl StartupCheck {
         self.answers.insert(from, PeerAnswer { at: now, data, boot, since });
     }
 
+    /// Notes the state of a peer that takes part, which a yielding node does not merge.
+    pub fn note_state(&mut self, env: &Env, theirs: &Cluster) {
+        self.peers_fence = self.peers_fence.max(Some(theirs.fence));
+        self.has_peer_kept_copy |=
+            env.boot.cluster.is_some() && theirs.kept_copies() > env.cluster.kept_copies();
+    }
+
     pub fn note_rejection(&mut self, now: Instant, by: NodeId) {
         self.rejected_by = Some((by, now));
     }
@@ -165,9 +175,6 @@ impl StartupCheck {
     pub fn decide_to_keep_data(&mut self, env: &Env, now: Instant) -> bool {
         let waited =
             |since: Instant, intervals: u32| now.since(since) >= env.config.gossip_interval * intervals;
-        if self.needed_since.is_none() && self.is_data_needed(env, now) {
-            self.needed_since = Some(now);
-        }
         let has_given_up = matches!(self.remaining_data,
             RemainingData::Untrusted { since } if waited(since, DAMAGED_STORE_WAIT_INTERVALS));
         let is_due =
@@ -181,7 +188,8 @@ impl StartupCheck {
 
     /// Checks whether so many other members lack data that this disk may have the last copy of an acknowledged write.
     /// Members that wait as this one does always count, because none of them could ever go first. Members that recover
-    /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back.
+    /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back. They also
+    /// count if they have kept old copies themselves: they may have stopped waiting just before this node began.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
         let Env { config, cluster, .. } = env;
         let is_harmless =
@@ -189,7 +197,7 @@ impl StartupCheck {
         let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
         let lacks_data = |answer: &&PeerAnswer| match answer.data {
             PeerData::Whole => false,
-            PeerData::Recovering => is_harmless,
+            PeerData::Recovering => is_harmless || self.has_peer_kept_copy,
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
         let lacking =
@@ -204,7 +212,14 @@ impl StartupCheck {
         self.answers.get(&node).filter(|answer| now.since(answer.at) < valid_for)
     }
 
-    pub fn may_put_data_aside(&self, env: &Env, now: Instant) -> bool {
+    /// Call this after each answer of a peer.
+    pub fn decide_to_put_data_aside(&mut self, env: &Env, now: Instant) -> bool {
+        if self.state == StartupState::Yielding
+            && self.needed_since.is_none()
+            && self.is_data_needed(env, now)
+        {
+            self.needed_since = Some(now);
+        }
         self.state == StartupState::Yielding
             && self.needed_since.is_none()
             && self.members_awaited(env, now) == 0

@@ -63,6 +63,7 @@ impl Gossip {
     pub(super) fn keep_data_if_needed(&mut self, cx: &mut Cx) {
         if self.startup.decide_to_keep_data(cx.env, cx.time()) {
             cx.event(Event::OldDataKept);
+            self.change(cx, Cluster::record_kept_copy);
             cx.env.needs_recovery = true;
             self.set_lost(cx, true);
         }
@@ -107,7 +108,7 @@ impl Gossip {
     }
 
     pub(super) fn start_over_when_safe(&mut self, cx: &mut Cx) {
-        if self.startup.may_put_data_aside(cx.env, cx.time()) {
+        if self.startup.decide_to_put_data_aside(cx.env, cx.time()) {
             cx.start_over(self.startup.seen_boot);
         }
     }
