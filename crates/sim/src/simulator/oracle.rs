@@ -29,6 +29,7 @@ mod regular_reads;
 mod replica_requests;
 mod ring_converge;
 mod ring_steps;
+mod saved_state;
 mod siblings;
 mod stale_reads;
 #[cfg(test)]
@@ -74,6 +75,7 @@ use self::recovery::RecoveryOracle;
 use self::regular_reads::RegularOracle;
 use self::ring_converge::RingConvergeOracle;
 use self::ring_steps::RingStepOracle;
+use self::saved_state::SavedStateOracle;
 use self::siblings::SiblingOracle;
 use self::stale_reads::StaleReads;
 use self::version_drops::VersionDrops;
@@ -101,6 +103,7 @@ pub(crate) struct Oracle {
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
     ring_steps: RingStepOracle,
+    saved_state: SavedStateOracle,
     handoff: HandoffOracle,
     hints: HintOracle,
     data_types: DataTypeOracle,
@@ -317,6 +320,7 @@ impl Oracle {
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, output: &Output) {
         let node = name(node);
         self.rest.on_output(snapshot.at_ns, node, output);
+        self.saved_state.on_output(snapshot, node, output, &mut self.findings);
         match output {
             Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
             Output::Send { to, message: Message::Replica(message) } => {

@@ -1,0 +1,68 @@
+//! Checks the promise `DurableAck` for the state of the cluster: a node agrees to a reaping, and reports a step of a ring
+//! change, only if it would still know the fence or the ring after a crash at that moment.
+//!
+//! Peers rely on both at once. Clients would notice a mistake only after a crash and several further coincidences.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::Output;
+use cartwheel_core::id::{NodeId, OpId};
+use cartwheel_core::message::{MembershipMessage, Message, ReapMessage};
+use cartwheel_core::ring::RingVersion;
+
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+
+#[derive(Debug, Default)]
+pub struct SavedStateOracle {
+    /// The last round of reaping that each node has begun, with its fence.
+    rounds: BTreeMap<NodeId, (OpId, u64)>,
+    /// The latest ring that each node has reported. A node that has lost its disk repeats this report from its peers.
+    reports: BTreeMap<NodeId, RingVersion>,
+}
+
+impl SavedStateOracle {
+    pub fn on_output(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        output: &Output,
+        findings: &mut Findings,
+    ) {
+        let Output::Send { to, message } = output else { return };
+        let saved = || snapshot.disk(node).cluster.as_deref();
+        let claim = match message {
+            Message::Reap(ReapMessage::Ask { op, fence, .. }) => {
+                self.rounds.insert(node, (*op, *fence));
+                return;
+            }
+            Message::Reap(ReapMessage::Agree { op, keys, .. }) if !keys.is_empty() => {
+                let Some((_, fence)) = self.rounds.get(to).filter(|(round, _)| round == op) else { return };
+                if saved().map_or(0, |cluster| cluster.fence) >= *fence {
+                    return;
+                }
+                format!("agreed to a reaping behind fence {fence}")
+            }
+            Message::Membership(MembershipMessage::State { cluster, .. }) => {
+                let Some(seen) = cluster.members.get(&node).map(|member| member.progress.seen) else {
+                    return;
+                };
+                let reported = self.reports.entry(node).or_default();
+                if seen <= *reported {
+                    return;
+                }
+                *reported = seen;
+                if saved().is_some_and(|cluster| cluster.ring.version() >= seen) {
+                    return;
+                }
+                format!("reported the ring of {seen}")
+            }
+            _ => return,
+        };
+        findings.add(Promise::DurableAck, || {
+            let at = seconds(snapshot.at_ns);
+            format!(
+                "{node} {claim} to {to} at {at}, but a crash at that moment would have made it forget that"
+            )
+        });
+    }
+}
