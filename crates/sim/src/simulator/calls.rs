@@ -1,7 +1,7 @@
 //! Carries the requests of clients to the nodes, and their responses back.
 
 use cartwheel_core::id::CallId;
-use cartwheel_core::{Answer, ClientError, ClientRequest, Input};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
 
 use super::event_seeds::{EventPlace, EventSeed, Subject};
 use super::workload::{NextStep, OutgoingRequest};
@@ -12,7 +12,8 @@ use crate::scenario::Span;
 pub(super) struct Call {
     pub client: usize,
     pub node: u32,
-    pub sent_ns: u64,
+    /// What a write needs by the properties that its node knew when it arrived.
+    pub needs: Option<Needs>,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -37,10 +38,8 @@ impl Simulator<'_> {
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
-        self.calls.insert(
-            call,
-            Call { client, node, sent_ns: self.now, has_reached_node: false, expires_ns, seed },
-        );
+        self.calls
+            .insert(call, Call { client, node, needs: None, has_reached_node: false, expires_ns, seed });
         let timeout = ask.timeout.map(Span::duration);
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
@@ -67,6 +66,11 @@ impl Simulator<'_> {
         }
         if let Some(call) = self.calls.get_mut(&request.call) {
             call.has_reached_node = true;
+            if let ClientOp::Put { options, .. } | ClientOp::Update { options, .. } = &request.op
+                && let Some(status) = self.processes[node as usize].status()
+            {
+                call.needs = Needs::of_write(options, &status.effective_props_of_key(&request.key)).ok();
+            }
         }
         self.handle(node, Input::Client(request));
     }

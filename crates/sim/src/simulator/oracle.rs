@@ -43,11 +43,10 @@ use std::collections::BTreeSet;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::coverage::CoverageMessage;
-use cartwheel_core::datatype::Refusal;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::{UpdateError, WriteContent};
+use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
@@ -128,8 +127,6 @@ pub(crate) struct Oracle {
     local_reads: Lookup<(NodeId, Ticket), (u64, Key)>,
     /// The node is handling a request of a peer. Its reads are then not for its own clients.
     is_serving_peer: bool,
-    /// The last time at which a store refused a write because of its size.
-    pub size_refusal_ns: Option<u64>,
     last_inspection_ns: u64,
     inspections: usize,
 }
@@ -288,14 +285,6 @@ impl Oracle {
                     self.quorums.on_replica_state(node, node, at_ns, &key, Ok(held));
                 }
             }
-            Input::Storage(StorageCompletion::Applied {
-                result:
-                    Ok(Err(
-                        UpdateError::SiblingsTooLarge { .. }
-                        | UpdateError::Mutation(Refusal::TooLarge { .. }),
-                    )),
-                ..
-            }) => self.size_refusal_ns = Some(snapshot.at_ns),
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request),
             Input::Admin(request) => self.findings.one_value.on_request(snapshot.at_ns, &request.op),

@@ -63,30 +63,29 @@ impl Simulator<'_> {
         let Ok(needs) = Needs::of_write(options, &status.effective_props_of_key(&request.key)) else {
             return;
         };
+        // If the properties of the bucket have changed meanwhile, the node may have used either.
+        let needs = [call.needs.unwrap_or(needs), needs];
+        let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
         let cluster = status.cluster();
         // A node that is down is a member with an outage. One that runs without serving has left, or is not ready.
         let is_member = |node: &u32| {
             let (process, id) = (&self.processes[*node as usize - 1], NodeId((*node).into()));
             cluster.is_active(id) && process.status().is_none_or(|status| status.serves())
         };
-        let homes = cluster.ring.write_home_sets(cluster.ring.partition(request.key.token()), needs.n);
+        let homes = cluster.ring.write_home_sets(cluster.ring.partition(request.key.token()), needs[0].n);
         let timeout_ns = request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
-        // A node reports a refusal as an early timeout if it had offered the write to another node that stayed silent.
-        let is_refusal =
-            self.oracle.size_refusal_ns >= Some(call.sent_ns) && self.now - call.sent_ns < timeout_ns;
         let failure = Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
             limit: match error {
                 Some(
                     ClientError::SiblingsTooLarge { .. } | ClientError::Refused(Refusal::TooLarge { .. }),
                 ) => Some(Exemption::SizeLimit),
-                Some(ClientError::Timeout { got: 0, .. }) if is_refusal => Some(Exemption::SizeLimit),
                 Some(ClientError::Overloaded { .. }) => Some(Exemption::Overloaded),
                 _ => None,
             },
             timeout_ns,
-            w: needs.total.into(),
-            pw: if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }.into(),
+            w: most(|needs| needs.total).into(),
+            pw: most(|needs| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }).into(),
             members: (1..=self.processes.len() as u32).filter(is_member).collect(),
             homes: homes.map(|homes| homes.iter().map(|home| home.0 as u32).collect()).collect(),
         };
