@@ -154,7 +154,7 @@ impl Simulator<'_> {
         self.schedule(after_ns, Event::MembershipTask { task, attempt });
     }
 
-    /// Sends the request for the current step to the first serving node, except the one that the task changes.
+    /// Sends the request for the current step to the first serving node, except one that joins or departs by the task.
     pub(super) fn attempt_membership_task(&mut self, task: usize, attempt: u32) {
         if attempt != self.operator.tasks[task].attempt {
             return;
@@ -166,8 +166,11 @@ impl Simulator<'_> {
             return;
         }
         self.schedule_attempt(task, RETRY_NS);
-        let subject = self.operator.tasks[task].node;
-        let at = self.serving_nodes().into_iter().find(|node| *node != subject);
+        let MembershipTask { node: subject, ref change, .. } = self.operator.tasks[task];
+        let at = self
+            .serving_nodes()
+            .into_iter()
+            .find(|node| *node != subject || matches!(change, Change::Reshare(_)));
         let (Some(at), Some(op)) = (at, self.operator.tasks[task].op()) else { return };
         let call = self.next_call();
         self.operator.tasks[task].call = Some(call);

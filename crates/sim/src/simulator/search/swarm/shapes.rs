@@ -2,9 +2,10 @@
 
 use cartwheel_core::Quorum;
 
-use super::{pick, settle};
+use super::{pick, settle, tenths};
 use crate::scenario::{
-    ArrivalSpec, ClusterSpec, Fault, Latency, NemesisSpec, PopularitySpec, QuorumSpec, Scenario, Span,
+    ArrivalSpec, ClusterSpec, Fault, KindSpec, Latency, NemesisSpec, NetworkSpec, PopularitySpec,
+    Probability, QuorumSpec, Scenario, Span,
 };
 use crate::simulator::streams::Stream;
 
@@ -33,11 +34,6 @@ fn has_rollback(scenario: &Scenario) -> bool {
 fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
     (scenario.cluster.nodes, scenario.cluster.partitions) = (nodes, partitions);
-}
-
-fn shorten(scenario: &mut Scenario, duration: Span) {
-    scenario.duration = duration;
-    scenario.fault.retain(|fault| fault.at() < duration);
 }
 
 /// Lets ring changes and recoveries take a second or two, so that a run has time for several.
@@ -114,38 +110,52 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
     });
 }
 
-/// The cluster has more nodes than a word of 32 bits can stand for. For some time, a few of them are alone.
+/// Lets many clients write `keys` keys for a short time, with fast links and disks.
+fn write_busily(scenario: &mut Scenario, duration: Span, keys: u32, rate: f64) {
+    scenario.duration = duration;
+    scenario.fault.retain(|fault| fault.at() < duration);
+    let workload = &mut scenario.workload;
+    if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
+        workload.kind = KindSpec::Registers { read: tenths(1) };
+    }
+    (workload.keys, workload.clients, workload.crash) = (keys, 24, Probability::default());
+    (workload.arrivals, workload.popularity) = (ArrivalSpec::Open { rate }, Some(PopularitySpec::Uniform));
+    scenario.network =
+        NetworkSpec { latency: Latency::Fixed { value: Span::from_us(300) }, ..NetworkSpec::default() };
+    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(1) };
+    scenario.listing = None;
+}
+
+/// The cluster has more nodes than a word of 32 bits can stand for, and W of them are alone. A put has the time to try all
+/// the others.
 fn draw_many_nodes(stream: &mut Stream, scenario: &mut Scenario) {
-    let nodes = stream.between(33, 40) as u32;
+    let (nodes, duration) = (stream.between(33, 40) as u32, Span::from_ms(5_000));
     resize(scenario, nodes, 64);
-    shorten(scenario, Span::from_ms(4_000));
+    write_busily(scenario, duration, 150, 120.0);
     let cluster = &mut scenario.cluster;
+    (cluster.replica_timeout, cluster.request_timeout) = (Span::from_ms(10), Span::from_ms(2_000));
     cluster.anti_entropy_interval = Span::from_ms(200);
     cluster.gossip_interval = cluster.gossip_interval.max(Span::from_ms(400));
-    let mut side: Vec<u32> = (0..=cluster.n).map(|_| stream.between(1, nodes.into()) as u32).collect();
-    side.sort_unstable();
-    side.dedup();
     scenario.settle = settle(cluster);
-    scenario.fault.push(Fault::Partition { at: Span::from_ms(500), lasts: Span::from_ms(3_500), side });
+    let w = cluster.w.0.resolve(Quorum::Majority, cluster.n).map_or(1, u32::from);
+    let first = stream.between(1, (nodes - w).into()) as u32;
+    scenario.fault.push(Fault::Partition {
+        at: Span::from_ms(100),
+        lasts: duration,
+        side: (first..first + w).collect(),
+    });
 }
 
 /// Clients write thousands of keys, and background work is so slow that repairs take far longer than its timers.
 fn draw_many_keys(stream: &mut Stream, scenario: &mut Scenario) {
     resize(scenario, u32::from(scenario.cluster.n).max(3), 8);
-    shorten(scenario, Span::from_ms(4_000));
-    let (cluster, workload) = (&mut scenario.cluster, &mut scenario.workload);
-    (workload.keys, workload.clients) = (stream.between(2_000, 4_000) as u32, 8);
-    (workload.arrivals, workload.popularity) =
-        (ArrivalSpec::Open { rate: 600.0 }, Some(PopularitySpec::Uniform));
+    write_busily(scenario, Span::from_ms(3_500), stream.between(2_000, 4_000) as u32, 1_000.0);
+    let (cluster, workload) = (&mut scenario.cluster, &scenario.workload);
     let rate = pick(stream, &[50, 200]);
     (cluster.background_rate_min, cluster.background_rate_max) = (rate, rate);
     cluster.background_latency_target.0.get_or_insert(Span::from_ms(50));
     // Each copy of a key can be moved, repaired and reaped.
     let steps = 4 * u64::from(workload.keys) * u64::from(cluster.n);
     scenario.settle = Span::from_ns(scenario.settle.ns() + steps * 1_000_000_000 / u64::from(rate));
-    scenario.network.latency = Latency::Fixed { value: Span::from_us(300) };
-    scenario.network.bandwidth_kib = 0;
-    scenario.disk.sync = Latency::Fixed { value: Span::from_ms(1) };
-    scenario.listing = None;
     scenario.nemesis.get_or_insert_default().every = Span::from_ms(700);
 }
