@@ -72,8 +72,7 @@ impl Stores {
 
     fn list(&mut self, partition: u32, after: Option<Entry>) -> EntryPage {
         let query = Query::Keys { bucket: Bucket::of(&key(0)), span: Span::default() };
-        let scan =
-            Box::new(Scan { query, partitions: [Partition(partition)].into(), after, limit: u32::MAX });
+        let scan = Box::new(Scan::new(query, [Partition(partition)].into(), after, u32::MAX));
         match self.execute(StorageOp::Scan { scan }) {
             StorageCompletion::Found { result: Ok(page), .. } => page,
             other => panic!("{other:?}"),
