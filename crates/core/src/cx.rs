@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
@@ -278,6 +279,15 @@ impl Cx<'_> {
         spares.rotate_left(first as usize);
         spares.truncate(PREFERENCE_LIST_MAX);
         list.with_fallbacks(&spares)
+    }
+
+    /// Returns the nodes of `list` and all other possible fallbacks, beginning with the one from which a message has come last.
+    pub fn by_last_message(&self, list: &PreferenceList) -> Vec<NodeId> {
+        let is_spare = |node: &NodeId| !list.nodes().contains(node) && self.may_be_fallback(*node);
+        let mut nodes = list.nodes().to_vec();
+        nodes.extend(self.env.cluster.active().filter(is_spare));
+        nodes.sort_by_key(|node| Reverse(self.env.liveness.last_heard(*node)));
+        nodes
     }
 
     /// Returns whether `node` may store writes of keys in whose preference list it is not. A leaving member must not, because

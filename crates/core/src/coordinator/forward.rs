@@ -335,8 +335,11 @@ impl ForwardedPut {
 /// Returns the nodes that may coordinate the put, in reverse order. Suspected nodes are asked last.
 fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
     let mut candidates = cx.preference_list(&put.key, put.needs.n).nodes().to_vec();
-    if !candidates.contains(&cx.me()) && cx.may_be_fallback(cx.me()) {
-        candidates.push(cx.me());
+    // If the homes and as many fallbacks do not take the put, this node may be cut off from most others.
+    let early = candidates.len().min(2 * usize::from(put.needs.n));
+    if !candidates[..early].contains(&cx.me()) && cx.may_be_fallback(cx.me()) {
+        candidates.retain(|node| *node != cx.me());
+        candidates.insert(early, cx.me());
     }
     candidates.reverse();
     candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));

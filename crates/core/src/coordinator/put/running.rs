@@ -259,6 +259,10 @@ impl Put {
     /// Replaces `node`, which does not store the write. For each home concerned, the next fallback stores the write
     /// with a hint. If no fallback is left, this node stores the hint.
     pub fn replace_node(&mut self, cx: &mut Cx, op: OpId, node: NodeId) {
+        if self.slots.has_tried_many() && !self.callers.is_empty() {
+            let list = cx.placement(&self.request.key, self.request.needs.n).list;
+            self.slots.set_fallbacks(cx.me(), &cx.by_last_message(&list));
+        }
         for home in self.slots.homes_waiting_for(node) {
             let suspected = |node| cx.env.is_unavailable(node);
             let key = &self.request.key;

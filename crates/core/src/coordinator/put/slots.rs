@@ -94,6 +94,17 @@ impl Slots {
         }
     }
 
+    /// Returns whether so many fallbacks have failed that the order of the preference list is no guide any more.
+    pub fn has_tried_many(&self) -> bool {
+        self.nodes_asked.len() >= 2 * self.slots.len() + 2
+    }
+
+    /// Replaces the fallbacks that were not asked yet.
+    pub fn set_fallbacks(&mut self, me: NodeId, nodes: &[NodeId]) {
+        self.fallbacks.clear();
+        self.add_fallbacks(me, nodes);
+    }
+
     /// Returns the available nodes that could still add a vote, as [`Self::writes_to_send`] does. These are the homes that have
     /// not voted. For a slot without any vote, they are also the fallbacks that were asked for it, and one more.
     pub fn writes_to_repeat(
@@ -177,8 +188,8 @@ impl Slots {
         !self.slots.iter().any(|slot| slot.home == me || slot.voter == Some(me))
     }
 
-    /// Returns the number of votes that the homes of the other set add to `set`. Each of them replaces a home that has not
-    /// stored the write, if no fallback could do so.
+    /// Returns the number of votes that the homes of the other set, or their fallbacks, add to `set`. Each of them replaces a
+    /// home that has not stored the write, if no further fallback could do so.
     ///
     /// These are durable copies on further nodes, and no node deletes such a copy before all homes have it: a home of only
     /// one set either remains a home after the ring change, or hands its record over.
@@ -187,7 +198,7 @@ impl Slots {
         let (mut missing, mut replacements) = (0, 0);
         for slot in &self.slots {
             missing += u8::from(slot.sets != other_set && slot.is_settled && slot.voter.is_none());
-            replacements += u8::from(slot.sets == other_set && slot.voter == Some(slot.home));
+            replacements += u8::from(slot.sets == other_set && slot.voter.is_some());
         }
         missing.min(replacements)
     }
