@@ -346,7 +346,10 @@ impl Gets {
     /// Ends a get that needs no more replies, and repairs the homes that are outdated.
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         let Some(mut get) = self.running.remove(&op) else { return };
+        let versions = get.merged.versions().len();
         get.merged = get.merged.without_values_behind_tombstone(get.policy);
+        // If the repair itself changes the state, it must not leave the other homes of the partition behind.
+        let other_homes = if get.merged.versions().len() < versions { &get.partition_homes[..] } else { &[] };
         cx.env.peer_requests.end(op);
         cx.disarm(get.timer_at, Timer::Get(op));
         if let Some(due_at) = get.state_due_at {
@@ -358,7 +361,7 @@ impl Gets {
         }
         for read in &get.reads {
             let Some(Ok(held)) = &read.reply else { continue };
-            if read.role == Role::Home && get.is_behind(cx, held) {
+            if (read.role == Role::Home || other_homes.contains(&read.node)) && get.is_behind(cx, held) {
                 get.repair(cx, read.node);
             }
         }

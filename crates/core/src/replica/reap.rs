@@ -150,7 +150,8 @@ impl Reaper {
         }
     }
 
-    /// Checks whether the background budget allows a round or a page now. If not, the reaper continues later.
+    /// Checks whether the background budget allows a round or a page now. If not, the reaper continues later. Their
+    /// tombstones are charged afterwards, so that scans which find none leave the budget to other work.
     fn take_budget(&mut self, cx: &mut Cx) -> bool {
         match self.budget {
             Budget::Awaited => return false,
@@ -160,7 +161,7 @@ impl Reaper {
             }
             Budget::Unasked => {}
         }
-        let start = cx.background(REAP_BATCH_MAX as u32);
+        let start = cx.background(1);
         let is_granted = start <= cx.time();
         if !is_granted {
             self.budget = Budget::Awaited;
@@ -175,6 +176,7 @@ impl Reaper {
         self.is_reading = false;
         let (Ok(page), Some(reap_after)) = (result, cx.env.config.reap_after) else { return };
         self.scan = page.next.map(Some);
+        cx.background_done(page.records.len());
         for (key, siblings) in page.records {
             let first = cx.read_homes(&key, cx.env.config.n).first().copied();
             if first != Some(cx.me()) || self.candidates.len() >= CANDIDATES_MAX {
@@ -211,6 +213,7 @@ impl Reaper {
         let members = Self::voters(cx);
         let keys: Vec<(Key, Digest)> =
             batch.into_iter().map(|(key, candidate)| (key.clone(), candidate.digest)).collect();
+        cx.background_done(keys.len());
         let (op, me) = (cx.next_op(), cx.me());
         for member in members.iter().filter(|member| **member != me) {
             cx.send(*member, Message::Reap(ReapMessage::Ask { op, keys: keys.clone(), fence }));
