@@ -26,34 +26,7 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 pub fn scenario(seed: u64) -> Scenario {
     let mut stream = Streams::new(seed).stream(Component::Swarm);
     let stream = &mut stream;
-    let cluster = cluster(stream);
-    let mut scenario = Scenario {
-        name: "swarm".into(),
-        about: "The general swarm: options drawn from the seed.".into(),
-        duration: Span::from_ms(stream.between(5_000, 20_000)),
-        settle: settle(&cluster),
-        rest: Span::default(),
-        network: network(stream),
-        disk: DiskSpec {
-            sync: Latency::LogNormal { median: Span::from_us(stream.between(100, 20_000)), sigma: 0.7 },
-            ..DiskSpec::default()
-        },
-        clock: ClockSpec {
-            offset_max: Span::from_ms(pick(stream, &[0, 10, 10_000])),
-            drift_max_ppm: pick(stream, &[0, 200, 100_000]),
-            tick: Span::default(),
-        },
-        workload: workload(stream),
-        seed: None,
-        visit: Vec::new(),
-        fault: Vec::new(),
-        nemesis: None,
-        expect: ExpectSpec::default(),
-        museum: None,
-        listing: None,
-        flaw: None,
-        cluster,
-    };
+    let mut scenario = without_faults(stream);
     let nemesis = scenario.nemesis.insert(nemesis(stream));
     draw_background_throttling(stream, &mut scenario.cluster);
     nemesis.restart = pick(stream, &[0, 1, 3]);
@@ -102,6 +75,37 @@ pub fn scenario(seed: u64) -> Scenario {
     draw_size_limits(stream, &mut scenario);
     requests::draw(stream, &mut scenario);
     scenario
+}
+
+fn without_faults(stream: &mut Stream) -> Scenario {
+    let cluster = cluster(stream);
+    Scenario {
+        name: "swarm".into(),
+        about: "The general swarm: options drawn from the seed.".into(),
+        duration: Span::from_ms(stream.between(5_000, 20_000)),
+        settle: settle(&cluster),
+        rest: Span::default(),
+        network: network(stream),
+        disk: DiskSpec {
+            sync: Latency::LogNormal { median: Span::from_us(stream.between(100, 20_000)), sigma: 0.7 },
+            ..DiskSpec::default()
+        },
+        clock: ClockSpec {
+            offset_max: Span::from_ms(pick(stream, &[0, 10, 10_000])),
+            drift_max_ppm: pick(stream, &[0, 200, 100_000]),
+            tick: Span::default(),
+        },
+        workload: workload(stream),
+        seed: None,
+        visit: Vec::new(),
+        fault: Vec::new(),
+        nemesis: None,
+        expect: ExpectSpec::default(),
+        museum: None,
+        listing: None,
+        flaw: None,
+        cluster,
+    }
 }
 
 fn draw_stops_and_stalls(stream: &mut Stream, nemesis: &mut NemesisSpec) {
