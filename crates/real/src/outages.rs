@@ -46,7 +46,7 @@ impl OutageLog {
                 add(node, began_ns..=u64::MAX, false);
             }
             Fault::Replace { node, with, .. } => {
-                [node, with].into_iter().for_each(|it| add(it, began_ns..=u64::MAX, false))
+                [node, with].into_iter().for_each(|it| add(it, began_ns..=u64::MAX, false));
             }
             _ => {}
         }

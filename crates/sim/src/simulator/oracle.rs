@@ -313,24 +313,7 @@ impl Oracle {
         match output {
             Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
             Output::Send { to, message: Message::Replica(message) } => {
-                self.known.replica_requests.on_message(snapshot.at_ns, node, message);
-                if let Some(op) = message.acknowledges()
-                    && let Some(request) = self.known.replica_requests.get(*to, op)
-                    && let Some(state) = &request.state
-                {
-                    let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
-                    let claim = Claim { node, key, state, since_ns };
-                    let holds = claim.holds(snapshot, &known.losses)
-                        || (known.losses.is_dropped_since(since_ns, node, key)
-                            && known.reaped_tombstones.are_optional(snapshot.truth, key, state));
-                    durable::check_acknowledgement(snapshot.at_ns, *to, claim, holds, &mut self.findings);
-                }
-                if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
-                    && held.is_empty()
-                    && let Some(request) = self.known.replica_requests.get(*to, *op)
-                {
-                    self.recovery.on_empty_reply(snapshot, node, *to, &request.key, &mut self.findings);
-                }
+                self.on_replica_message_sent(snapshot, node, *to, message);
             }
             Output::Send {
                 to,
@@ -382,6 +365,33 @@ impl Oracle {
                 self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
             }
             Output::Send { .. } | Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } => {}
+        }
+    }
+
+    fn on_replica_message_sent(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        to: NodeId,
+        message: &ReplicaMessage,
+    ) {
+        self.known.replica_requests.on_message(snapshot.at_ns, node, message);
+        if let Some(op) = message.acknowledges()
+            && let Some(request) = self.known.replica_requests.get(to, op)
+            && let Some(state) = &request.state
+        {
+            let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
+            let claim = Claim { node, key, state, since_ns };
+            let holds = claim.holds(snapshot, &known.losses)
+                || (known.losses.is_dropped_since(since_ns, node, key)
+                    && known.reaped_tombstones.are_optional(snapshot.truth, key, state));
+            durable::check_acknowledgement(snapshot.at_ns, to, claim, holds, &mut self.findings);
+        }
+        if let ReplicaMessage::ReadReply { op, result: Ok(held) } = message
+            && held.is_empty()
+            && let Some(request) = self.known.replica_requests.get(to, *op)
+        {
+            self.recovery.on_empty_reply(snapshot, node, to, &request.key, &mut self.findings);
         }
     }
 

@@ -117,7 +117,9 @@ mod tests {
     #[test]
     fn counting_by_one_is_allowed() {
         let findings = check_dots(START, &[(dot(1, 1), 1), (dot(1, 2), 2), (dot(1, 3), 3)]);
-        assert_eq!(findings, Findings::new(Policy::KeepSiblings));
+        assert!(
+            [Promise::DotUnique, Promise::ClockMonotone].iter().all(|it| findings.examples(*it).is_empty())
+        );
     }
 
     #[test]

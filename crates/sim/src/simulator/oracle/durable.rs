@@ -115,7 +115,7 @@ mod tests {
               would have lost it"
             ]
         );
-        assert!(disk.log.write().unwrap());
+        assert!(disk.log.write(8).unwrap());
         disk.log.sync(false).unwrap();
         assert!(holds(&disk));
     }

@@ -18,9 +18,11 @@ impl Oracle {
                 self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&name(node)));
             }
         }
-        let mut existing = (0..).zip(snapshot.processes).filter(|(_, process)| process.exists);
-        if existing.all(|(node, process)| process.node.is_none() && self.outdated_disks.contains(&name(node)))
-        {
+        let existing = (0..).zip(snapshot.processes).filter(|(_, process)| process.exists);
+        let lost_ns = existing
+            .map(|(node, it)| self.known.losses.disk_lost_ns(name(node)).filter(|_| it.node.is_none()));
+        // All nodes are down, and have got old or empty disks at the same moment.
+        if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();
         }
         let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();

@@ -50,6 +50,10 @@ impl Losses {
         self.drops.insert((node, key.clone()), at_ns);
     }
 
+    pub fn disk_lost_ns(&self, node: NodeId) -> Option<u64> {
+        self.disks.get(&node).copied()
+    }
+
     /// Returns whether a fault has ever destroyed data of `node`.
     pub fn has_lost(&self, node: NodeId) -> bool {
         self.disks.contains_key(&node) || self.damaged.contains(&node)

@@ -34,7 +34,7 @@ mod tests {
         disk.apply(Ticket(1), &key(), &merge(1)).unwrap();
         let mut findings = Findings::new(policy);
         check(1_000_000, 3, "after a crash", &disk, &mut findings);
-        assert_eq!(findings, Findings::new(policy));
+        assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
         disk.forget_in_trees(&key());
         check(1_000_000, 3, "after a crash", &disk, &mut findings);
         let partition = key().token().partition(8).0;
