@@ -30,15 +30,8 @@ impl Clients {
             // Contexts only pass to keys with higher numbers. If one came back to its own key inside another context, it
             // would rightly replace versions that its client never saw.
             ContextSpec::Foreign => {
-                state.earlier_reads.range(..key).next_back().map(|(_, (other, at_ns))| {
-                    (
-                        Answer {
-                            siblings: Siblings::default(),
-                            seen: Some(other.context()),
-                            ..other.clone()
-                        },
-                        *at_ns,
-                    )
+                state.earlier_reads.extract_if(..key, |_, _| true).next().map(|(_, (other, at_ns))| {
+                    (Answer { siblings: Siblings::default(), seen: Some(other.context()), ..other }, at_ns)
                 })
             }
         };
