@@ -40,15 +40,14 @@ impl Cluster {
     /// Records the buckets and bucket types whose first properties have another `n_val` in `other`. Call this before
     /// the two are merged: the properties that win do not show that keys were written under those that lose.
     pub(super) fn record_competing_homes(&mut self, other: &Self) {
-        let competes = |ours: &Register<Props>, theirs: &Register<Props>| {
-            ours.count == 1 && theirs.count == 1 && ours.value.n_val != theirs.value.n_val
+        let competes = |ours: &Register<Props>, theirs: Option<&Register<Props>>| {
+            ours.count == 1 && theirs.is_some_and(|it| it.count == 1 && it.value.n_val != ours.value.n_val)
         };
-        let buckets = self.props.iter().filter_map(|(bucket, ours)| {
-            competes(ours, other.props.get(bucket)?).then(|| homes_entry(&bucket.bucket_type, &bucket.name))
-        });
-        let types = self.types.iter().filter_map(|(name, ours)| {
-            competes(&ours.props, &other.types.get(name)?.props).then(|| homes_entry(name, b""))
-        });
+        let buckets = self.props.iter().filter(|(bucket, ours)| competes(ours, other.props.get(bucket)));
+        let buckets = buckets.map(|(bucket, _)| homes_entry(&bucket.bucket_type, &bucket.name));
+        let theirs = |name: &[u8]| other.types.get(name).map(|theirs| &theirs.props);
+        let types = self.types.iter().filter(|(name, ours)| competes(&ours.props, theirs(name)));
+        let types = types.map(|(name, _)| homes_entry(name, b""));
         for name in buckets.chain(types).collect::<alloc::vec::Vec<_>>() {
             self.record(&name, 1);
         }

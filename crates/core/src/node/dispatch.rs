@@ -301,7 +301,7 @@ impl Machines {
             Message::Forward(message) => self.on_forward(cx, from, message),
             Message::AntiEntropy(message) => match self.gossip.startup_state() {
                 StartupState::Ready if self.gossip.has_compared_with(cx, from) => {
-                    self.on_anti_entropy(cx, from, message)
+                    self.on_anti_entropy(cx, from, message);
                 }
                 // This node replies that it holds nothing, so that a home that recovers its data does not have to wait
                 // for it.
