@@ -125,7 +125,7 @@ fn print_summary(frame: &Frame) {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
-    summary::missed_faults(frame).iter().for_each(|line| print_line(line));
+    summary::missed_faults(frame).iter().for_each(print_line);
 }
 
 fn print_merged(frame: &Frame) {

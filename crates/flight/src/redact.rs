@@ -58,7 +58,7 @@ fn redact_message(message: &mut Message) {
             ReplicaMessage::ReadReply { result: Ok(siblings), .. } | ReplicaMessage::Write { siblings, .. },
         ) => redact_siblings(siblings),
         Message::Forward(ForwardMessage::Request { value, .. } | ForwardMessage::Offer { value, .. }) => {
-            redact_content(value)
+            redact_content(value);
         }
         Message::Forward(ForwardMessage::Reply { result: Ok(answer), .. }) => {
             redact_siblings(&mut answer.siblings);

@@ -75,14 +75,10 @@ impl EventLog {
             }
             Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
             Event::StorageFailed => {
-                if let Some(operations) = self.failures.count(Instant::now()) {
-                    tracing::error!(operations, "the store refused or failed; other nodes are asked instead");
-                }
+                self.log_failure("the store refused or failed; other nodes are asked instead")
             }
             Event::StoreStalled { .. } => {
-                if let Some(operations) = self.failures.count(Instant::now()) {
-                    tracing::error!(operations, "the disk hangs; other nodes coordinate the puts instead");
-                }
+                self.log_failure("the disk hangs; other nodes coordinate the puts instead")
             }
             Event::OldCopy { seen, number } => {
                 tracing::error!(
@@ -140,6 +136,12 @@ impl EventLog {
                 }
             }
             other => log_request(other, name),
+        }
+    }
+
+    fn log_failure(&mut self, message: &str) {
+        if let Some(operations) = self.failures.count(Instant::now()) {
+            tracing::error!(operations, "{message}");
         }
     }
 

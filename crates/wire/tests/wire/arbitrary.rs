@@ -638,6 +638,7 @@ fn config(g: &mut Gen) -> Config {
         storage_inflight_max: any(g),
         request_memory_max: any(g),
         siblings_bytes_max: option(g, any),
+        data_type_bytes_max: option(g, any),
         digest_reply_bytes_min: option(g, any),
         healing: RepairMechanisms { anti_entropy: any(g), read_repair: any(g), hints: any(g) },
         flaw: None,
