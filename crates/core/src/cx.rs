@@ -290,8 +290,8 @@ impl Cx<'_> {
         nodes
     }
 
-    /// Returns whether `node` may store writes of keys in whose preference list it is not. A leaving member must not, because
-    /// it could never finish.
+    /// Returns whether `node` is an ordinary fallback for keys in whose preference list it is not. A leaving member is only a
+    /// last resort, because it could not finish.
     pub fn may_be_fallback(&self, node: NodeId) -> bool {
         self.env.cluster.status(node) == Some(MemberStatus::Member) && !self.has(Flaw::FallbacksEndWithList)
     }

@@ -247,7 +247,7 @@ impl<'a> Simulator<'a> {
             self.queue.push(listing.every.ns(), Event::BeginListing);
         }
         self.queue.push(self.scenario.duration.ns(), Event::AllFaultsEnd);
-        let end = self.scenario.duration.ns() + self.scenario.settle.ns();
+        let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
         while let Some(at) = self.queue.next_time() {
             let is_over = at > self.stop_at_ns || (at > end && !self.rest.has_begun());
             if is_over || self.converged {
@@ -263,6 +263,11 @@ impl<'a> Simulator<'a> {
                 self.rings.forget(self.now);
             }
             let event = self.queue.pop().expect("an event is due");
+            if let Event::AllFaultsEnd = event {
+                // A fault that delays messages is over only when they have arrived.
+                let late = self.queue.iter().filter(|(_, event)| matches!(event, Event::Deliver { .. }));
+                end += late.map(|(due_ns, _)| due_ns.saturating_sub(at)).max().unwrap_or(0);
+            }
             self.execute(event);
         }
         self

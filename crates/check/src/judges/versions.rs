@@ -131,7 +131,9 @@ impl<'a> Lineage<'a> {
 
     /// Returns the reason why `write` may be shown again after it was replaced.
     fn excuse_return(&self, court: &Court<'_>, write: usize) -> Option<Exemption> {
-        if self.is_done_twice[write] && self.key.writes[write].is_repeated() {
+        // The value of a register does not show which attempt has assigned it.
+        let may_be_done_twice = self.is_done_twice[write] || self.key.kind == KeyKind::Register;
+        if may_be_done_twice && self.key.writes[write].is_repeated() {
             return Some(Exemption::RepeatedByClient);
         }
         let (Observations { forgotten, revived, .. }, id) = (court.observations, &self.key.writes[write].id);
@@ -164,7 +166,7 @@ impl<'a> Lineage<'a> {
             };
             match self.excuse_return(court, at) {
                 // `judge_once` has counted this write.
-                Some(Exemption::RepeatedByClient) => {}
+                Some(Exemption::RepeatedByClient) if self.is_done_twice[at] => {}
                 Some(exemption) => court.exempt(exemption),
                 None => court.convict(Guarantee::StaysDeleted, || {
                     let (node, when, id) = (read.node, seconds(read.ended_ns), writes[at].id);

@@ -341,6 +341,9 @@ fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
         candidates.retain(|node| *node != cx.me());
         candidates.insert(early, cx.me());
     }
+    if !candidates.contains(&cx.me()) && !cx.has(Flaw::FallbacksEndWithList) {
+        candidates.push(cx.me());
+    }
     candidates.reverse();
     candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
     candidates

@@ -378,7 +378,7 @@ impl Puts {
         if !put.slots.are_settled() {
             return;
         }
-        if put.slots.have_all_replied() && !put.slots.awaits_vote(|node| cx.env.is_unavailable(node)) {
+        if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
             let (quorum, needed, got) = put.tally.missed(QuorumKind::W, QuorumKind::Pw);
             put.respond(cx, &Err(ClientError::QuorumUnmet { quorum, needed, got }));
         }

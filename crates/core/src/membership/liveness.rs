@@ -25,6 +25,8 @@ struct Peer {
     missed_requests: u32,
     last_heard: Instant,
     is_suspected: bool,
+    /// The number of times that the peer was pinged since it is suspected.
+    pings: u32,
 }
 
 impl Liveness {
@@ -42,6 +44,12 @@ impl Liveness {
 
     pub fn is_suspected(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_suspected)
+    }
+
+    /// Returns whether `node` has also had the time to answer a ping since it is suspected. A suspicion alone can come from a few
+    /// slow replies.
+    pub fn ignores_pings(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.pings >= 2)
     }
 
     pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
@@ -63,7 +71,7 @@ impl Liveness {
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else { return false };
         peer.last_heard = now;
-        peer.missed_requests = 0;
+        (peer.missed_requests, peer.pings) = (0, 0);
         core::mem::take(&mut peer.is_suspected)
     }
 
@@ -94,6 +102,7 @@ pub(crate) fn on_probe_timer(cx: &mut Cx) {
         cx.arm(cx.time() + cx.env.config.probe_interval, Timer::Probe);
     }
     for node in suspected {
+        cx.env.liveness.peers.entry(node).and_modify(|peer| peer.pings = peer.pings.saturating_add(1));
         cx.send(node, Message::Liveness(LivenessMessage::Ping));
     }
 }

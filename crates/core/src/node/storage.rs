@@ -9,7 +9,7 @@ use crate::cx::Cx;
 use crate::key::Key;
 use crate::message::{Message, ReapMessage, ReplicaError};
 use crate::pending_storage::{UnsyncedUpdate, Waiter};
-use crate::replica::{Change, Reaper, ReplicaServer, UpdateError};
+use crate::replica::{Change, Reaper, ReplicaServer, Update, UpdateError};
 use crate::storage::{RecordSummary, StorageCompletion, StorageError, Ticket};
 use crate::version::{Digest, Siblings};
 
@@ -111,10 +111,17 @@ impl Machines {
     /// Returns those of `keys` that this node agrees to reap.
     fn reapable_keys(
         &self,
-        cx: &Cx,
+        cx: &mut Cx,
         keys: &[(Key, Digest)],
         names: Result<Vec<RecordSummary>, StorageError>,
     ) -> Vec<Key> {
+        if names == Err(StorageError::Corrupt) && cx.storage_has_room() {
+            // These updates change nothing, but find the damaged record. It would hold up the reaping for ever, because nothing else
+            // reads it on a node that is no home.
+            for (key, _) in keys {
+                cx.apply(key.clone(), Update::Confirm, Waiter::Ignored);
+            }
+        }
         let mut agreed = Reaper::agreed(cx, keys, &names.unwrap_or_default());
         agreed.retain(|key| !self.is_in_use(cx, key));
         agreed

@@ -1,6 +1,7 @@
 //! Carries the requests of clients to the nodes, and their responses back.
 
 use cartwheel_core::id::CallId;
+use cartwheel_core::ring::Ring;
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
 
 use super::event_seeds::{EventPlace, EventSeed, Subject};
@@ -8,12 +9,14 @@ use super::workload::{NextStep, OutgoingRequest};
 use super::{Event, Simulator};
 use crate::scenario::Span;
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Call {
     pub client: usize,
     pub node: u32,
     /// What a write needs by the properties that its node knew when it arrived.
     pub needs: Option<Needs>,
+    /// The ring that the node knew when a write arrived.
+    pub ring: Option<Ring>,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -24,7 +27,7 @@ pub(super) struct Call {
 impl Simulator<'_> {
     /// `None`: the connection breaks, which also takes a while to notice.
     pub(super) fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        let Some(Call { seed, .. }) = self.calls.get(&call).copied() else {
+        let Some(&Call { seed, .. }) = self.calls.get(&call) else {
             return self.on_final_read(call, result);
         };
         let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
@@ -38,8 +41,10 @@ impl Simulator<'_> {
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
         let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
         let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
-        self.calls
-            .insert(call, Call { client, node, needs: None, has_reached_node: false, expires_ns, seed });
+        self.calls.insert(
+            call,
+            Call { client, node, needs: None, ring: None, has_reached_node: false, expires_ns, seed },
+        );
         let timeout = ask.timeout.map(Span::duration);
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
         self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
@@ -70,6 +75,7 @@ impl Simulator<'_> {
                 && let Some(status) = self.processes[node as usize].status()
             {
                 call.needs = Needs::of_write(options, &status.effective_props_of_key(&request.key)).ok();
+                call.ring = Some(status.cluster().ring.clone());
             }
         }
         self.handle(node, Input::Client(request));

@@ -12,6 +12,7 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::membership::MemberStatus;
 use crate::message::{ForwardMessage, Message};
 use crate::pending_storage::Waiter;
 use crate::replica::{Update, transfer_time};
@@ -120,6 +121,9 @@ impl Put {
         if self.request.needs.sloppy {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.add_fallbacks(cx.me(), list.fallbacks());
+            // A leaving member comes last, because a hint keeps it in the cluster.
+            let leaves = |node: &NodeId| cx.env.cluster.status(*node) == Some(MemberStatus::Leaving);
+            self.slots.add_fallbacks(cx.me(), &cx.env.cluster.active().filter(leaves).collect::<Vec<_>>());
         }
         let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
         if !writes.is_empty() {
@@ -134,6 +138,18 @@ impl Put {
     /// Returns whether an earlier attempt or another coordinator may have executed the put.
     pub fn is_in_doubt(&self) -> bool {
         self.earlier_dot.is_some() || self.request.may_be_done
+    }
+
+    /// Returns whether some node could still add one of the votes that are missing. It may only be slow, or wrongly suspected.
+    pub fn awaits_vote(&self, cx: &Cx) -> bool {
+        let (quorum, ..) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        let takes_fallbacks = self.request.needs.sloppy && quorum == QuorumKind::W;
+        cx.env.cluster.active().any(|node| {
+            (takes_fallbacks || self.slots.is_home(node))
+                && !self.tally.by().contains(&node)
+                && !self.slots.has_refused(node)
+                && !cx.env.liveness.ignores_pings(node)
+        })
     }
 
     /// Returns whether enough nodes durably hold the write, in every set of homes.

@@ -301,15 +301,9 @@ impl Slots {
         self.slots.iter().all(|slot| slot.is_settled)
     }
 
-    /// Returns whether a node that is only slow could still add a vote. A fallback that has replied in its place does not count as
-    /// a home, and may have refused.
-    pub fn awaits_vote(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
-        self.nodes_asked.iter().any(|&(node, home)| {
-            let voter = self.slots.iter().find(|slot| slot.home == home).and_then(|slot| slot.voter);
-            let could_vote = voter.is_none() || (node == home && voter != Some(home));
-            let has_refused = self.refusals.contains(&node) && !self.full_fallbacks.contains(&node);
-            could_vote && !has_refused && !suspected(node)
-        })
+    /// Returns whether `node` has refused the write. A fallback that had no room for a hint has not.
+    pub fn has_refused(&self, node: NodeId) -> bool {
+        self.refusals.contains(&node) && !self.full_fallbacks.contains(&node)
     }
 
     /// Returns true if each slot has a reply, from its home or from the last fallback that was asked for it.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
+use cartwheel_core::membership::EffectiveProps;
 use cartwheel_core::version::{Digest, Dot, Siblings};
 use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, ReadOptions};
 
@@ -59,6 +60,8 @@ struct PendingGet {
 
 #[derive(Debug, Default)]
 pub struct QuorumOracle {
+    /// The requests that have arrived at a node before it served.
+    waiting: BTreeMap<(NodeId, CallId), ClientOp>,
     puts: BTreeMap<(NodeId, CallId), PendingPut>,
     /// The time at which each put was first received, and the number of nodes that it required then. A repeated put may
     /// join an attempt that runs since then.
@@ -80,26 +83,32 @@ impl QuorumOracle {
         request: &ClientRequest,
     ) {
         let (at_ns, key) = (snapshot.at_ns, request.key.clone());
-        let Some(props) = snapshot.status(node).map(|status| status.effective_props_of_key(&key)) else {
-            return;
-        };
-        let n = props.n;
-        match &request.op {
-            ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
-                let needs =
-                    quorum_needs(n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy);
-                self.first_received.get_or_insert_with(id, || (at_ns, needs.total));
-                self.puts.insert((node, request.call), PendingPut { at_ns, request: id, key, needs });
-            }
-            ClientOp::Get(options) => {
-                let ReadOptions { r, pr, sloppy, notfound_ok, .. } = *options;
-                let needs = quorum_needs(n, r, props.r, pr.or(Some(props.pr)), sloppy);
-                let notfound_ok = notfound_ok.unwrap_or(props.notfound_ok);
-                let (answers, digests) = (Vec::new(), Vec::new());
-                let get = PendingGet { at_ns, key, needs, notfound_ok, answers, digests };
-                self.gets.insert((node, request.call), get);
-            }
+        let Some(status) = snapshot.status(node) else { return };
+        if !status.serves() {
+            self.waiting.insert((node, request.call), request.op.clone());
         }
+        let (needs, notfound_ok) = needs_of(&request.op, &status.effective_props_of_key(&key));
+        if let ClientOp::Get(_) = request.op {
+            let (answers, digests) = (Vec::new(), Vec::new());
+            self.gets.insert(
+                (node, request.call),
+                PendingGet { at_ns, key, needs, notfound_ok, answers, digests },
+            );
+        } else {
+            self.first_received.get_or_insert_with(id, || (at_ns, needs.total));
+            self.puts.insert((node, request.call), PendingPut { at_ns, request: id, key, needs });
+        }
+    }
+
+    /// Returns what a request needs that has waited for its node to serve. The node may have learnt other properties meanwhile.
+    fn needs_after_wait(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        (node, call): (NodeId, CallId),
+        key: &Key,
+    ) -> Option<(QuorumNeeds, bool)> {
+        let op = self.waiting.remove(&(node, call))?;
+        Some(needs_of(&op, &snapshot.status(node)?.effective_props_of_key(key)))
     }
 
     pub fn on_forward(&mut self, node: NodeId, op: OpId, put: PendingPut) {
@@ -132,7 +141,9 @@ impl QuorumOracle {
         call: CallId,
     ) -> Option<PendingPut> {
         let mut put = self.puts.remove(&(node, call))?;
-        put.needs = put.needs.relaxed_for(snapshot.replicas(node, &put.key));
+        let needs =
+            self.needs_after_wait(snapshot, (node, call), &put.key).map_or(put.needs, |(needs, _)| needs);
+        put.needs = needs.relaxed_for(snapshot.replicas(node, &put.key));
         Some(put)
     }
 
@@ -203,6 +214,9 @@ impl QuorumOracle {
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
+        if let Some(needs) = self.needs_after_wait(snapshot, (node, call), &get.key) {
+            (get.needs, get.notfound_ok) = needs;
+        }
         let Some(answer) = answer else { return };
         get.needs = get.needs.relaxed_for(snapshot.replicas(node, &get.key));
         let homes = snapshot.first_homes(&get.key, get.needs.n);
@@ -222,6 +236,19 @@ impl QuorumOracle {
 }
 
 /// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a `quorum`.
+/// Returns the quorum of `op`, and whether "not found" counts for it.
+fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
+    match op {
+        ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
+            (quorum_needs(props.n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy), false)
+        }
+        &ClientOp::Get(ReadOptions { r, pr, sloppy, notfound_ok, .. }) => {
+            let needs = quorum_needs(props.n, r, props.r, pr.or(Some(props.pr)), sloppy);
+            (needs, notfound_ok.unwrap_or(props.notfound_ok))
+        }
+    }
+}
+
 fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, sloppy: bool) -> QuorumNeeds {
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.

@@ -63,7 +63,7 @@ impl Simulator<'_> {
         let Ok(needs) = Needs::of_write(options, &status.effective_props_of_key(&request.key)) else {
             return;
         };
-        // If the properties of the bucket have changed meanwhile, the node may have used either.
+        // If the properties of the bucket or the ring have changed meanwhile, the node may have used either.
         let needs = [call.needs.unwrap_or(needs), needs];
         let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
         let cluster = status.cluster();
@@ -72,7 +72,9 @@ impl Simulator<'_> {
             let (process, id) = (&self.processes[*node as usize - 1], NodeId((*node).into()));
             cluster.is_active(id) && process.status().is_none_or(|status| status.serves())
         };
-        let homes = cluster.ring.write_home_sets(cluster.ring.partition(request.key.token()), needs[0].n);
+        let partition = cluster.ring.partition(request.key.token());
+        let rings = call.ring.iter().chain([&cluster.ring]);
+        let homes = rings.flat_map(|ring| ring.write_home_sets(partition, needs[0].n));
         let timeout_ns = request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
         let failure = Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
