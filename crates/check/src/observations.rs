@@ -182,6 +182,10 @@ pub struct Failure {
     pub members: Vec<u32>,
     /// The homes of the key. There are two sets while they change, and none if they are not known.
     pub homes: Vec<Vec<u32>>,
+    /// The nodes that are known to have been asked to coordinate the write.
+    pub offered_to: Vec<u32>,
+    /// The fallbacks that are known to have had no room for the write.
+    pub full_fallbacks: Vec<u32>,
 }
 
 /// A successful read.

@@ -147,8 +147,8 @@ pub enum ForwardMessage {
     /// The sender does not take the offer.
     Declined { op: OpId, error: ClientError },
     /// The receiver, and no other node, must execute the put. The sender repeats this until it has a result. The receiver then
-    /// replies with `Accepted`, `Reply` or `Ended`. It remembers finished puts by `request` and `key`.
-    Proceed { op: OpId, ticket: OpId, request: RequestId, key: Key },
+    /// replies with `Accepted`, `Reply` or `Ended`.
+    Proceed { op: OpId, ticket: OpId, key: Key },
     /// The sender will never use this ticket.
     Withdraw { op: OpId, ticket: OpId },
     /// The sender does not work on the put, and has no result for it. It may have executed the put, and then it may remember

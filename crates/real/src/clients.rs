@@ -114,7 +114,7 @@ impl ClientTasks {
         let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();
         let (pw, members) =
             (if options.sloppy { pw } else { pw.max(w) }, (1..=self.nodes.len() as u32).collect());
-        Some(Failure { error, limit, timeout_ns, w, pw, members, homes: Vec::new() })
+        Some(Failure { error, limit, timeout_ns, w, pw, members, ..Failure::default() })
     }
 
     async fn send(&self, client: usize, ask: OutgoingRequest) -> NextStep {

@@ -448,6 +448,7 @@ impl<'a> Simulator<'a> {
                 }
                 Output::Event(event) => {
                     self.observe_membership(node, event);
+                    self.observe_writes(node, event);
                     self.count_event(event);
                 }
             }

@@ -111,7 +111,7 @@ fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
     let report = found.failures.first().expect("the swarm does not see the flaw");
     let symptom = Symptom::of(report).expect("it is red");
     let cause = symptom.cause(report);
-    assert!(cause.starts_with("A write was replaced by an older one (NoUndo): w"), "{cause}");
+    assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
 }
 
 /// The scenario of each planted bug must be green without the bug. With the bug, the oracles for the broken promises

@@ -116,6 +116,7 @@ impl Case<'_> {
         }
         let has_home = members.iter().any(|node| is_home(node) && self.reaches(asked, *node, since_ns));
         let mut nodes = if has_home { homes.concat() } else { members.clone() };
+        nodes.extend(&self.failure.offered_to);
         nodes.retain(|node| !self.is_cut_off(asked, *node, self.attempt.began_ns));
         nodes
     }
@@ -130,6 +131,8 @@ impl Case<'_> {
         };
         if self.failure.limit.is_some() {
             self.failure.limit
+        } else if self.lacks_room() {
+            Some(Exemption::Overloaded)
         } else if !all_work(began_ns) {
             Some(Exemption::CoordinatorFailed)
         } else if coordinators.iter().chain([&asked]).any(|node| self.lacks_time(*node, recently_ns)) {
@@ -137,6 +140,14 @@ impl Case<'_> {
         } else {
             (!all_work(recently_ns)).then_some(Exemption::DetectionTime)
         }
+    }
+
+    /// Checks whether fewer than W of the nodes that could be reached had room for the write.
+    fn lacks_room(&self) -> bool {
+        let (Attempt { node, began_ns, .. }, Failure { w, members, full_fallbacks, .. }) =
+            (self.attempt, self.failure);
+        let takes_it = |to: &&u32| !full_fallbacks.contains(to) && self.reaches(*node, **to, *began_ns);
+        members.iter().filter(takes_it).count() < *w
     }
 
     /// Checks whether `from` may use up the time of the write on nodes that it does not yet know to be unreachable.

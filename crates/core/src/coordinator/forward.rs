@@ -234,9 +234,9 @@ impl ForwardedPuts {
         let forward = self.running.get_mut(&op)?;
         match forward.candidates.pop() {
             Some(next) if next == cx.me() => {
-                let ForwardedPut { caller, mut put, .. } = self.end(cx, op)?;
-                if put.may_be_done {
-                    // Clients may have read this write already, so it keeps its time.
+                let ForwardedPut { caller, mut put, undecided, .. } = self.end(cx, op)?;
+                if put.may_be_done || !undecided.is_empty() {
+                    // The put has waited, and later ones may have overtaken it. So the write keeps its time.
                     let write = Arc::make_mut(&mut put.write);
                     write.context = write.context.forwarded(write.written_at);
                 }
@@ -309,9 +309,8 @@ impl ForwardedPut {
 
     fn question_coordinator(&self, cx: &mut Cx, op: OpId) {
         let Some(Coordinator { node, ticket, has_ended: false, .. }) = self.coordinator else { return };
-        let (request, key) = (self.put.write.identity(), self.put.key.clone());
         let question = ticket.map_or(Message::Liveness(LivenessMessage::Ping), |ticket| {
-            Message::Forward(ForwardMessage::Proceed { op, ticket, request, key })
+            Message::Forward(ForwardMessage::Proceed { op, ticket, key: self.put.key.clone() })
         });
         cx.send(node, question);
     }

@@ -9,7 +9,7 @@ use super::Caller;
 use super::put::PutRequest;
 use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
 use crate::deadlines::Timer;
-use crate::id::{NodeId, OpId};
+use crate::id::{NodeId, OpId, RequestId};
 use crate::message::{ForwardMessage, Message};
 use crate::time::Instant;
 
@@ -18,6 +18,9 @@ pub(crate) struct Offers {
     /// Each put has the time at which this node forgets it.
     by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
     value_bytes: u64,
+    /// The identities of the last `request_memory_max` puts that were allowed to proceed. They depend on the values, so no message
+    /// may contain them: a recording with redacted values could not be replayed.
+    executed: BTreeMap<OpId, (Caller, RequestId)>,
 }
 
 impl Offers {
@@ -44,6 +47,21 @@ impl Offers {
     pub fn take(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         self.by_ticket.get(&ticket).filter(|(owner, ..)| *owner == caller)?;
         self.remove(cx, ticket)
+    }
+
+    /// Uses up a ticket of `caller` to execute its put.
+    pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
+        let put = self.take(cx, caller, ticket)?;
+        self.executed.insert(ticket, (caller, put.write.identity()));
+        if self.executed.len() > cx.env.config.request_memory_max as usize {
+            self.executed.pop_first();
+        }
+        Some(put)
+    }
+
+    /// Returns the identity of the put for which `caller` has redeemed `ticket`.
+    pub fn executed(&self, caller: Caller, ticket: OpId) -> Option<RequestId> {
+        self.executed.get(&ticket).filter(|(owner, _)| *owner == caller).map(|(_, identity)| *identity)
     }
 
     pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {

@@ -35,9 +35,7 @@ impl Machines {
                     (Err(error), false) => answer_caller(cx, caller, Err(error)),
                 }
             }
-            ForwardMessage::Proceed { op, ticket, request, key } => {
-                self.on_proceed(cx, (from, op), ticket, request, &key);
-            }
+            ForwardMessage::Proceed { op, ticket, key } => self.on_proceed(cx, (from, op), ticket, &key),
             ForwardMessage::Withdraw { op, ticket } => {
                 self.offers.take(cx, Caller::Peer { node: from, op }, ticket);
             }
@@ -56,16 +54,9 @@ impl Machines {
     }
 
     /// Executes an offered put. If the ticket is used up, the sender wants to know what has become of the put.
-    fn on_proceed(
-        &mut self,
-        cx: &mut Cx,
-        (from, op): (NodeId, OpId),
-        ticket: OpId,
-        identity: RequestId,
-        key: &Key,
-    ) {
+    fn on_proceed(&mut self, cx: &mut Cx, (from, op): (NodeId, OpId), ticket: OpId, key: &Key) {
         let caller = Caller::Peer { node: from, op };
-        if let Some(put) = self.offers.take(cx, caller, ticket) {
+        if let Some(put) = self.offers.redeem(cx, caller, ticket) {
             if !self.gossip.serves(cx.env) {
                 return answer_caller(cx, caller, Err(ClientError::NotAMember));
             }
@@ -74,8 +65,10 @@ impl Machines {
         }
         let message = if cx.env.waiting_forwarders.contains(&(from, op)) {
             ForwardMessage::Accepted { op }
-        } else {
+        } else if let Some(identity) = self.offers.executed(caller, ticket) {
             self.puts.recall(op, identity, key)
+        } else {
+            ForwardMessage::Ended { op, dot: None }
         };
         cx.send(from, Message::Forward(message));
     }

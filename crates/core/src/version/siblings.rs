@@ -220,7 +220,10 @@ impl Siblings {
             return other.clone();
         }
         match policy {
-            Policy::KeepSiblings | Policy::OneValue => self.merge_causally(other),
+            Policy::KeepSiblings => self.merge_causally(other),
+            Policy::OneValue => {
+                self.merge_causally(other).with_pasts_of(self.0.iter().chain(other.versions()))
+            }
             Policy::LastWriteWins => self.merge_last_write_wins(other),
             Policy::LastWriteWinsFirstOfEquals if self.latest_time() == other.latest_time() => self.clone(),
             Policy::LastWriteWinsFirstOfEquals => self.merge_last_write_wins(other),
@@ -256,6 +259,21 @@ impl Siblings {
         merged.extend(other.0.iter().filter(is_added).cloned());
         merged.sort_by_key(|version| version.dot);
         Self(Arc::from(merged))
+    }
+
+    /// Adds the past of each of `versions` that was replaced to the version that has replaced it. A version that has won by its time
+    /// has more in its past than its readers have seen, and that must not return.
+    fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
+        for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
+            let Some(at) = self.0.iter().position(|heir| heir.past.contains(replaced.dot)) else { continue };
+            let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
+            if !has_survivor && !self.0[at].past.covers(&replaced.past) {
+                let mut merged = self.0.to_vec();
+                merged[at].past.join(&replaced.past);
+                self = Self(Arc::from(merged));
+            }
+        }
+        self
     }
 
     fn by_dot(&self, dot: Dot) -> Option<&Version> {

@@ -306,7 +306,7 @@ fn a_repeated_conditional_put_does_not_fail_because_of_itself() {
 }
 
 #[test]
-fn a_refusal_is_not_reported_if_another_coordinator_may_have_written() {
+fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     let remove = || ClientOp::Update {
         op: Op::Set(SetOp { adds: vec![], removes: vec!["milk".into()] }),
         context: None,
@@ -321,20 +321,12 @@ fn a_refusal_is_not_reported_if_another_coordinator_may_have_written() {
     cluster.cut.insert(1);
     let passed_on = cluster.ask(5, 78, remove());
     cluster.advance(SHORT);
-    assert_eq!(
-        cluster.reply(passed_on),
-        Some(&Err(ClientError::Timeout { needed: 2, got: 0 })),
-        "n2 refuses"
-    );
+    assert_eq!(cluster.reply(passed_on), cluster.reply(refused), "n2 refuses");
     let mut cluster = TestCluster::new(5);
     cluster.cut.extend(1..=4);
     let own = cluster.ask(5, 79, remove());
     cluster.advance(LONG);
-    assert_eq!(
-        cluster.reply(own),
-        Some(&Err(ClientError::Timeout { needed: 2, got: 0 })),
-        "n5 itself refuses"
-    );
+    assert!(matches!(cluster.reply(own), Some(Err(ClientError::Refused(_)))), "n5 itself refuses");
 }
 
 #[test]

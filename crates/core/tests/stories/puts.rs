@@ -180,7 +180,8 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     cluster.cut.extend(2..=5);
     let put = cluster.put(1, "bread", Context::EMPTY);
     cluster.advance(5 * SHORT);
-    assert!(matches!(cluster.reply(put), Some(Err(ClientError::Timeout { .. }))));
+    let reply = cluster.reply(put);
+    assert!(matches!(reply, Some(Err(ClientError::Overloaded { .. }))), "{reply:?}");
 }
 
 #[test]

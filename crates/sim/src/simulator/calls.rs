@@ -2,7 +2,7 @@
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event as CoreEvent, Input, Key, Needs};
 
 use super::event_seeds::{EventPlace, EventSeed, Subject};
 use super::workload::{NextStep, OutgoingRequest};
@@ -13,10 +13,15 @@ use crate::scenario::Span;
 pub(super) struct Call {
     pub client: usize,
     pub node: u32,
+    pub key: Key,
     /// What a write needs by the properties that its node knew when it arrived.
     pub needs: Option<Needs>,
     /// The ring that the node knew when a write arrived.
     pub ring: Option<Ring>,
+    /// The nodes that were asked to coordinate a write of the key meanwhile.
+    pub offered_to: Vec<u32>,
+    /// The nodes that have refused a hint for the key meanwhile.
+    pub without_room: Vec<u32>,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -43,7 +48,18 @@ impl Simulator<'_> {
         let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
         self.calls.insert(
             call,
-            Call { client, node, needs: None, ring: None, has_reached_node: false, expires_ns, seed },
+            Call {
+                client,
+                node,
+                key: ask.key.clone(),
+                needs: None,
+                ring: None,
+                offered_to: Vec::new(),
+                without_room: Vec::new(),
+                has_reached_node: false,
+                expires_ns,
+                seed,
+            },
         );
         let timeout = ask.timeout.map(Span::duration);
         let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
@@ -79,6 +95,19 @@ impl Simulator<'_> {
             }
         }
         self.handle(node, Input::Client(request));
+    }
+
+    /// Notes for the running writes of a key which nodes deal with them.
+    pub(super) fn observe_writes(&mut self, node: u32, event: &CoreEvent) {
+        let (CoreEvent::Forwarded { key, .. } | CoreEvent::HintRefused { key, .. }) = event else { return };
+        let is_write_of_key = |call: &&mut Call| call.needs.is_some() && call.key == *key;
+        for call in self.calls.values_mut().filter(is_write_of_key) {
+            match event {
+                CoreEvent::Forwarded { to, .. } if call.node == node => call.offered_to.push(to.0 as u32),
+                CoreEvent::HintRefused { .. } => call.without_room.push(node + 1),
+                _ => {}
+            }
+        }
     }
 
     /// Call this if the node of `call` is down.

@@ -38,8 +38,8 @@ convert! {
             decode { let sloppy = !strict; }
         [op, ticket] {ForwardMessage::Ready { op, ticket }} = {Forward { op, body: Some(ForwardBody::Ready(ticket)) }}
         [op, error] {ForwardMessage::Declined { op, error }} = {Forward { op, body: Some(ForwardBody::Declined(error)) }}
-        [op, ticket, request, key: "proceed.key"] {ForwardMessage::Proceed { op, ticket, request, key }}
-            = {Forward { op, body: Some(ForwardBody::Proceed(schema::Proceed { request, key, ticket })) }}
+        [op, ticket, key: "proceed.key"] {ForwardMessage::Proceed { op, ticket, key }}
+            = {Forward { op, body: Some(ForwardBody::Proceed(schema::Proceed { key, ticket })) }}
         [op, ticket] {ForwardMessage::Withdraw { op, ticket }} = {Forward { op, body: Some(ForwardBody::Withdraw(ticket)) }}
         [op, dot] {ForwardMessage::Ended { op, dot }} = {Forward { op, body: Some(ForwardBody::Ended(schema::Ended { dot })) }}
         [op] {ForwardMessage::Accepted { op }}

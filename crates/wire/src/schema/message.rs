@@ -84,7 +84,7 @@ schema! {
         },
     }
 
-    message Proceed { request: flat(1, 2) Halves12, key: Option<Key> = 3, ticket: fixed64 = 4 }
+    message Proceed { key: Option<Key> = 3, ticket: fixed64 = 4 }
 
     message Ended { dot: Option<Dot> = 1 }
 

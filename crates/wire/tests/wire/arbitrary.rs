@@ -203,7 +203,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
     match below(g, 9) {
         2 => ForwardMessage::Ready { op, ticket: OpId(number(g)) },
         3 => ForwardMessage::Declined { op, error: client_error(g) },
-        4 => ForwardMessage::Proceed { op, ticket: OpId(number(g)), request: request(g), key: key(g) },
+        4 => ForwardMessage::Proceed { op, ticket: OpId(number(g)), key: key(g) },
         5 => ForwardMessage::Withdraw { op, ticket: OpId(number(g)) },
         6 => ForwardMessage::Ended { op, dot: answer(g).dot },
         7 => ForwardMessage::Offer {

@@ -192,8 +192,8 @@ fn handshake_of_a_forward() {
             "120d09050000000000000032023200",
         ),
         (
-            ForwardMessage::Proceed { op, ticket, request, key: key() },
-            "122b0905000000000000003a201102010000000000001a0c120563617274731a03610062210600000000000000",
+            ForwardMessage::Proceed { op, ticket, key: key() },
+            "12220905000000000000003a171a0c120563617274731a03610062210600000000000000",
         ),
         (ForwardMessage::Withdraw { op, ticket }, "1212090500000000000000410600000000000000"),
         (ForwardMessage::Ended { op, dot: None }, "120b0905000000000000004a00"),

@@ -167,3 +167,12 @@ fn pruning_a_state_changes_only_its_pasts() {
     let kept = seen.iter().filter(|dot| cut.versions()[0].past.contains(**dot));
     assert_eq!(kept.count(), 2);
 }
+
+#[test]
+fn what_a_tombstone_has_hidden_does_not_return_when_the_tombstone_is_replaced() {
+    let hidden = write(A, 1, 5, &[]);
+    let delete = Version { value: Value::Tombstone, ..write(B, 1, 9, &[]) };
+    let deleted = state([&hidden, &delete]).without_values_behind_tombstone(Policy::OneValue);
+    let replaced = deleted.merge(&state([&write(B, 2, 11, &[delete.dot])]), Policy::OneValue);
+    assert_eq!(dots(&replaced.merge(&state([&hidden]), Policy::OneValue)), [(2, 2)]);
+}

@@ -141,8 +141,9 @@ impl QuorumOracle {
         call: CallId,
     ) -> Option<PendingPut> {
         let mut put = self.puts.remove(&(node, call))?;
-        let needs =
-            self.needs_after_wait(snapshot, (node, call), &put.key).map_or(put.needs, |(needs, _)| needs);
+        let needs = self
+            .needs_after_wait(snapshot, (node, call), &put.key)
+            .map_or(put.needs, |(needs, _)| needs.relaxed_for(put.needs.n));
         put.needs = needs.relaxed_for(snapshot.replicas(node, &put.key));
         Some(put)
     }
@@ -214,8 +215,8 @@ impl QuorumOracle {
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
-        if let Some(needs) = self.needs_after_wait(snapshot, (node, call), &get.key) {
-            (get.needs, get.notfound_ok) = needs;
+        if let Some((needs, notfound_ok)) = self.needs_after_wait(snapshot, (node, call), &get.key) {
+            (get.needs, get.notfound_ok) = (needs.relaxed_for(get.needs.n), notfound_ok);
         }
         let Some(answer) = answer else { return };
         get.needs = get.needs.relaxed_for(snapshot.replicas(node, &get.key));

@@ -75,6 +75,9 @@ impl Simulator<'_> {
         let partition = cluster.ring.partition(request.key.token());
         let rings = call.ring.iter().chain([&cluster.ring]);
         let homes = rings.flat_map(|ring| ring.write_home_sets(partition, needs[0].n));
+        let homes: Vec<Vec<u32>> =
+            homes.map(|homes| homes.iter().map(|home| home.0 as u32).collect()).collect();
+        let is_fallback = |node: &u32| !homes.iter().flatten().any(|home| home == node);
         let timeout_ns = request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
         let failure = Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
@@ -89,7 +92,9 @@ impl Simulator<'_> {
             w: most(|needs| needs.total).into(),
             pw: most(|needs| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }).into(),
             members: (1..=self.processes.len() as u32).filter(is_member).collect(),
-            homes: homes.map(|homes| homes.iter().map(|home| home.0 as u32).collect()).collect(),
+            offered_to: call.offered_to.clone(),
+            full_fallbacks: call.without_room.iter().copied().filter(is_fallback).collect(),
+            homes,
         };
         self.clients.explain_failure(call.client, failure);
     }

@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn each_line_is_an_event_and_messages_are_sent_before_they_are_received() {
-        let (report, recording) = run_recorded(&swarm::scenario(3), 3);
+        let (report, recording) = run_recorded(&swarm::scenario(5), 5);
         let mut file = Vec::new();
         recording.write(Format::JsonLines, &mut file).unwrap();
         let lines: Vec<Value> = String::from_utf8(file)
