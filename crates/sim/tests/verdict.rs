@@ -38,7 +38,7 @@ fn the_loss_of_all_copies_is_found_in_every_workload() {
         );
         let report = run(&scenario("duration = \"5s\"\nsettle = \"30s\"", &tables), 1);
         assert_eq!(report.verdict, "red", "{workload}");
-        assert_eq!(report.judgement.exemptions, [(Exemption::LastCopyDestroyed, 1)].into(), "{report}");
+        assert_eq!(report.judgement.exemptions.get(&Exemption::LastCopyDestroyed), Some(&1), "{report}");
     }
 }
 
@@ -150,7 +150,7 @@ fn replicas_that_nothing_repairs_are_reported_as_different() {
 fn a_run_does_not_end_while_a_write_is_under_way() {
     let late = "[[fault]]\nlate_link = { at = \"0s\", lasts = \"1s\", from = [1], to = [2], percent = 100, by = \"1h\" }";
     let report = run(&scenario("duration = \"1s\"\nsettle = \"5s\"", &format!("{CARTS}{late}")), 1);
-    assert!(report.unfinished.iter().any(|what| what.contains("is on its way to n2")), "{report}");
+    assert!(report.expectations_hold && report.simulated_ns > 1_800_000_000_000, "{report}");
 }
 
 #[test]

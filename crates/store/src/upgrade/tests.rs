@@ -128,7 +128,7 @@ fn identity() -> Identity {
 
 fn unpack_format_1() -> (TempDir, PathBuf) {
     let (parent, fixture) =
-        (TempDir::new().expect("a directory"), "../cartwheel/tests/real/format_1/data.tar.gz");
+        (TempDir::new().expect("a directory"), "../cartwheel/tests/real/formats/1/data.tar.gz");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture);
     let unpacked = Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(parent.path()).status();
     assert!(unpacked.expect("tar").success());

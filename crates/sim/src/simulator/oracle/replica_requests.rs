@@ -98,7 +98,11 @@ impl ReplicaRequests {
 impl NodeRequests {
     /// Returns the entry of `op`, or `None` if it is too old. An operation may send its first message late.
     fn entry(&mut self, op: u64) -> Option<&mut Option<ReplicaRequest>> {
-        if self.requests.is_empty() {
+        // A node without clients numbers many other operations between two requests.
+        if self.requests.is_empty()
+            || op.saturating_sub(self.first) >= (self.requests.len() + OPERATIONS_MAX) as u64
+        {
+            self.requests.clear();
             self.first = op;
         }
         let missing = usize::try_from(self.first.saturating_sub(op))
@@ -106,8 +110,7 @@ impl NodeRequests {
             .filter(|missing| *missing <= OPERATIONS_MAX)?;
         (0..missing).for_each(|_| self.requests.push_front(None));
         self.first -= missing as u64;
-        let at =
-            usize::try_from(op - self.first).ok().filter(|at| *at < self.requests.len() + OPERATIONS_MAX)?;
+        let at = usize::try_from(op - self.first).ok()?;
         if self.requests.len() <= at {
             self.requests.resize_with(at + 1, || None);
         }
