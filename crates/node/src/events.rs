@@ -75,10 +75,10 @@ impl EventLog {
             }
             Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
             Event::StorageFailed => {
-                self.log_failure("the store refused or failed; other nodes are asked instead")
+                self.log_failure("the store refused or failed; other nodes are asked instead");
             }
             Event::StoreStalled { .. } => {
-                self.log_failure("the disk hangs; other nodes coordinate the puts instead")
+                self.log_failure("the disk hangs; other nodes coordinate the puts instead");
             }
             Event::OldCopy { seen, number } => {
                 tracing::error!(
