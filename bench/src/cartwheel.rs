@@ -5,7 +5,7 @@
 //! those of gossip, SWIM and anti-entropy. In addition to messages, there are events for disk requests, syncs, timers
 //! and clients.
 
-use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::scenario::{ContextSpec, RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::{Report, Scenario};
 
 use crate::measure::Run;
@@ -46,11 +46,14 @@ impl World {
                 does: VisitAction::Add,
                 item: 0,
                 reads: 1,
+                context: ContextSpec::Read,
                 read: Some(RequestSpec {
                     node: (visit % nodes) as u32 + 1,
                     strict: false,
                     primary: false,
                     crash: None,
+                    timeout: None,
+                    reuse_id: false,
                 }),
                 write: None,
             })
