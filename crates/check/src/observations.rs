@@ -53,7 +53,7 @@ pub struct KeyHistory {
     pub kind: KeyKind,
     /// The ids must rise, and a write must come after those that its client had seen.
     pub writes: Vec<Write>,
-    /// What clients got while they worked, also in responses to writes.
+    /// Clients got these results while they worked. Responses to writes count too.
     pub reads: Vec<Read>,
     /// The reads after the cluster had healed, and all writes had ended.
     pub final_reads: Vec<Read>,

@@ -14,7 +14,7 @@ pub(super) struct Call {
     pub client: usize,
     pub node: u32,
     pub key: Key,
-    /// What a write needs by the properties that its node knew when it arrived.
+    /// A write needs this quorum, according to the properties that its node knew when it arrived.
     pub needs: Option<Needs>,
     /// The ring that the node knew when a write arrived.
     pub ring: Option<Ring>,

@@ -187,7 +187,7 @@ pub struct PageHead {
     pub summary: String,
     /// Each guarantee in the words of the README, its ruling, and the colour for that: `green`, `red` or none.
     pub guarantees: Vec<(String, String, String)>,
-    /// What limits the verdict, grouped under titles: exemptions, oracles without a case, and faults that never struck.
+    /// These notes limit the verdict. They list exemptions, oracles without a case, and faults that never struck.
     pub notes: Vec<(String, Vec<String>)>,
     /// Problems and other findings, grouped under titles.
     pub findings: Vec<(String, Vec<String>)>,
