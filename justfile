@@ -16,7 +16,7 @@ sim seed="42":
     cargo run --release -- sim run sim-scenarios/shopping-cart.toml --seed {{seed}}
     cargo run --release -- sim run sim-scenarios/shopping-cart-lww.toml --seed {{seed}}
 
-# Run the cart scenario and the general swarm with many seeds.
+# Run the cart scenario and the swarms with many seeds, and the other scenarios with a few.
 fuzz seeds="0..1000":
     ci/fuzz.sh {{seeds}}
 
@@ -40,9 +40,11 @@ bench-background seconds="40":
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: 20,000 seeds of the swarm, and its digests as wasm32.
+# Run CI, and then the checks that take too long for it: more seeds, the benchmark, and the swarm's digests as wasm32.
 ci-full:
     .ci/run
+    ci/fuzz.sh
+    ci/bench.sh
     cargo run --release --locked -- fuzz --seeds 0..20000
     ci/wasm.sh
 

@@ -1,15 +1,31 @@
 #!/usr/bin/env bash
-# Runs many seeds of the cart scenario, of the general swarm, and of the swarm with data types. Then checks that the swarm
-# finds a planted bug, and that the digests are the committed ones.
+# Runs many seeds of the scenarios, of the general swarm, and of the swarm with data types. Then checks that the swarm finds a
+# planted bug, and that the digests are the committed ones.
+#
+#   ci/fuzz.sh [SEEDS|short]
 set -euo pipefail
 cd "$(dirname "$0")/.."
 seeds=${1:-0..1000}
 
 cargo build --release --locked
 cartwheel=${CARGO_TARGET_DIR:-target}/release/cartwheel
-"$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
-"$cartwheel" fuzz --seeds "$seeds"
-"$cartwheel" fuzz --data-types --seeds "$seeds"
+if [ "$seeds" = short ]; then
+  # The digests below are those of 500 green seeds of the general swarm.
+  seeds=0..1000 threads=2
+  "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
+  "$cartwheel" fuzz --data-types --seeds 0..150
+else
+  threads="1 2"
+  "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
+  "$cartwheel" fuzz --seeds "$seeds"
+  "$cartwheel" fuzz --data-types --seeds "$seeds"
+  for file in sim-scenarios/{.,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
+    "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
+  done
+  for file in sim-scenarios/datatypes/*.toml; do
+    "$cartwheel" fuzz --scenario "$file" --seeds 0..25
+  done
+fi
 
 # The swarm must find a planted bug, and shrink it to a scenario file that fails with the bug and is green without it.
 work=$(mktemp -d)
@@ -29,7 +45,7 @@ fi
 
 # A run depends only on its seed. The digests must therefore equal the committed ones on every machine, with one thread or
 # two. After a change of the protocol or the simulator that changes them, `just digests` writes the new ones.
-for threads in 1 2; do
+for threads in $threads; do
   "$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests >"$work/digests-$threads"
   cmp ci/digests.txt "$work/digests-$threads"
 done

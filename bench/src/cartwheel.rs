@@ -5,7 +5,7 @@
 //! those of gossip, SWIM and anti-entropy. In addition to messages, there are events for disk requests, syncs, timers
 //! and clients.
 
-use cartwheel_sim::scenario::{ContextSpec, RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
 use cartwheel_sim::{Report, Scenario};
 
 use crate::measure::Run;
@@ -14,7 +14,7 @@ use crate::workload::ClusterSize;
 const CARTS_PER_CLIENT: u32 = 2;
 /// The time that is added after the last planned visit. A busy client makes this visit late, but not after the end of
 /// the scenario.
-const LATE_NS: u64 = 200_000_000;
+const LATE_NS: u64 = 600_000_000;
 
 #[derive(Debug)]
 pub struct World {
@@ -46,14 +46,11 @@ impl World {
                 does: VisitAction::Add,
                 item: 0,
                 reads: 1,
-                context: ContextSpec::Read,
                 read: Some(RequestSpec {
                     node: (visit % nodes) as u32 + 1,
                     strict: false,
                     primary: false,
                     crash: None,
-                    timeout: None,
-                    reuse_id: false,
                 }),
                 write: None,
             })

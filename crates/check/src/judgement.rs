@@ -161,7 +161,7 @@ exemptions! {
     PrunedPast = "pruned_past": "A version may return after many later actors have written its key",
     LastCopyDestroyed = "last_copy_destroyed": "A write is lost with its last readable copy",
     RolledBack = "rolled_back": "A restore of the whole cluster undoes the writes since its copies",
-    OldDataKept = "old_data_kept": "Deleted keys may return if W or more members have old or damaged disks at once",
+    OldDataKept = "old_data_kept": "Deleted keys may return from an old disk that may have the last copy of a write",
     CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off meanwhile",
     DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
     ShortTimeout = "short_timeout": "A write fails if its time does not suffice to try the unreachable nodes",

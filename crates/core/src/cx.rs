@@ -17,7 +17,7 @@ use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId, StoreId};
 use crate::key::Key;
 use crate::membership::{
-    Cluster, ClusterDigest, EffectiveProps, Liveness, MemberStatus, StoreMark, StoreMarks,
+    Cluster, ClusterDigest, EffectiveProps, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks,
 };
 use crate::message::{Message, ReplicaMessage};
 use crate::peer_requests::{PeerRequests, Requester};
@@ -69,6 +69,7 @@ pub(crate) struct Env {
     pub marks: StoreMarks,
     /// The members that have confirmed since the start that they know of this boot.
     pub confirmed_by: BTreeSet<NodeId>,
+    pub lone_writes: LoneWrites,
     /// The wall clock at the start. Only planted bugs use it.
     started_at: WallTime,
     /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
@@ -82,6 +83,7 @@ impl Env {
     pub fn new(config: Config, mut boot: Boot, started_at: WallTime) -> Self {
         // Without this state, the store counts as one that has lost data, so the node fetches its data from the cluster.
         boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
+        let lone_writes = LoneWrites::new(boot.cluster.as_mut().and_then(Cluster::take_lone_boots));
         // Operation ids start at a random 63-bit number, so that a late reply to an earlier boot does not match an
         // operation of this boot.
         let mut rng = ChaCha8Rng::from_seed(boot.seed);
@@ -113,6 +115,7 @@ impl Env {
             mark_at_start: None,
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
+            lone_writes,
             started_at,
             rng,
             background,

@@ -128,6 +128,14 @@ flaws! {
         EmptyStoreTakenForFirst = "empty-store-taken-for-first",
         /// Each of several old copies waits until the others have all their data.
         OldCopiesWaitForEachOther = "old-copies-wait-for-each-other",
+        /// A node puts an old copy aside together with the writes that it has acknowledged on it.
+        OldCopyDropsNewWrites = "old-copy-drops-new-writes",
+        /// A node on an old copy waits for the members that this copy knows, even if they have left or were removed.
+        OldCopyWaitsForFormerMembers = "old-copy-waits-for-former-members",
+        /// In a bucket with one value, listings find a key by versions that a get does not show.
+        ListingsFindHiddenVersions = "listings-find-hidden-versions",
+        /// Under last-write-wins, a write does not remember the versions that it replaces by its time.
+        WinnerForgetsLosers = "winner-forgets-losers",
         /// A store continues its actors after a clean stop, although a copy of it may have continued them before.
         ActorsOutliveStop = "actors-outlive-stop",
         /// Gets take the first `n_val` of a bucket for the only one that its keys ever had.

@@ -10,6 +10,7 @@ mod identity;
 #[cfg(test)]
 mod laws;
 mod liveness;
+mod lone_writes;
 mod member;
 mod members;
 mod metadata;
@@ -29,6 +30,7 @@ pub(crate) use failure_detector::FailureDetector;
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
 pub(crate) use identity::are_equal_for_drivers;
 pub(crate) use liveness::{Liveness, on_probe_timer};
+pub(crate) use lone_writes::{LoneBoots, LoneWrites};
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;
 pub use metadata::{

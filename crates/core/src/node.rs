@@ -3,6 +3,7 @@
 mod coverage;
 mod dispatch;
 mod forwards;
+mod old_copy;
 mod storage;
 
 use alloc::vec::Vec;
@@ -20,7 +21,7 @@ use crate::membership::{
     BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, IgnoredSwimMessages,
     LastBoot, NotReadyReason,
 };
-use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder};
+use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder, Rescue};
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
 
@@ -50,6 +51,7 @@ struct Machines {
     handoff: Handoff,
     reaper: Reaper,
     rebuilder: RecordRebuilder,
+    rescue: Rescue,
     gossip: Gossip,
     failure_detector: FailureDetector,
     /// The client requests that arrived before this node was ready, each with its time limit.
@@ -86,6 +88,7 @@ impl Node {
             handoff: Handoff::default(),
             reaper: Reaper::default(),
             rebuilder: RecordRebuilder::default(),
+            rescue: Rescue::default(),
             gossip: Gossip::new(now.monotonic, last_boot),
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),

@@ -15,6 +15,7 @@ pub(crate) enum Requester {
     Exchanges,
     Handoff,
     Rebuilder,
+    Rescue,
 }
 
 #[derive(Debug, Default)]
@@ -26,11 +27,11 @@ impl PeerRequests {
     }
 
     /// Returns the state machine that waits for a reply to the request `op`. `None`: the request is over, or nothing
-    /// depends on the reply. Gets, puts and forwards send a request to several nodes, and [end](Self::end) it themselves. The
-    /// others send each request to one node, so the first reply ends it.
+    /// depends on the reply. Gets, puts, forwards and rescues send a request to several nodes, and [end](Self::end) it
+    /// themselves. The others send each request to one node, so the first reply ends it.
     pub fn on_reply(&mut self, op: OpId) -> Option<Requester> {
         let requester = *self.0.get(&op)?;
-        if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards) {
+        if !matches!(requester, Requester::Gets | Requester::Puts | Requester::Forwards | Requester::Rescue) {
             self.end(op);
         }
         Some(requester)

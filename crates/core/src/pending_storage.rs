@@ -51,6 +51,8 @@ pub(crate) enum Waiter {
     HandoffDrop,
     /// Hint delivery replaces a hint for `home` with hints for the new homes of the key.
     HintRedirect { home: NodeId },
+    /// A rescue reads a page of records or hints.
+    RescueScan,
     /// Reaping reads a page of tombstones.
     ReapScan,
     /// Reaping checks this node's own copies in the round `op`.
@@ -83,6 +85,7 @@ pub(crate) struct PendingStorage {
     unsynced: VecDeque<(Ticket, UnsyncedUpdate)>,
     /// The number of updates in `waiting`.
     updates_waiting: usize,
+    updates_issued: u64,
     /// The last time at which the store applied or synced an update, or had none to work on.
     progress_at: Instant,
 }
@@ -113,6 +116,7 @@ impl PendingStorage {
         let ticket = Ticket(self.last_ticket);
         self.value_bytes += update.as_ref().map_or(0, |update| update.value_bytes);
         self.updates_waiting += usize::from(update.is_some());
+        self.updates_issued += u64::from(update.is_some());
         self.waiting.push_back((ticket, waiter, update));
         ticket
     }
@@ -169,6 +173,10 @@ impl PendingStorage {
 
     pub fn last_ticket(&self) -> Ticket {
         Ticket(self.last_ticket)
+    }
+
+    pub fn updates_issued(&self) -> u64 {
+        self.updates_issued
     }
 
     pub fn record_progress(&mut self, now: Instant) {

@@ -10,6 +10,7 @@ mod laws;
 mod reap;
 mod record;
 mod record_repair;
+mod rescue;
 mod serve;
 #[cfg(test)]
 pub(crate) mod test_node;
@@ -24,4 +25,5 @@ pub(crate) use reap::Reaper;
 pub(crate) use record::identity;
 pub use record::{Change, LastHintAction, Record, Update, UpdateError, Write, WriteContent};
 pub(crate) use record_repair::RecordRebuilder;
+pub(crate) use rescue::{Rescue, RescueOrder};
 pub(crate) use serve::ReplicaServer;

@@ -27,8 +27,10 @@ pub use nemesis::{FaultKind, NemesisSpec};
 pub use parse::ScenarioError;
 pub use promise::Promise;
 pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
-pub use visits::{ContextSpec, CrashSpec, RequestSpec, VisitAction, VisitSpec};
-pub use workload::{ArrivalSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, WorkloadSpec};
+pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
+pub use workload::{
+    ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
+};
 
 #[deprecated(note = "renamed to `VisitAction`")]
 pub use self::VisitAction as Deed;

@@ -88,7 +88,8 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
     let mut fault = [&scenario.fault[..], &simulator.nemesis_faults].concat();
     fault.sort_by_key(Fault::at);
     let visit = simulator.clients.visits();
-    let explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
+    let mut explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
+    explicit.workload.requests.listed = simulator.clients.unusual_visits();
     (simulator.report(), explicit)
 }
 

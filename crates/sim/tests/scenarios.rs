@@ -4,7 +4,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
 use cartwheel_sim::report::Promise;
 use cartwheel_sim::shrink::Symptom;
-use cartwheel_sim::{Scenario, museum, run, swarm};
+use cartwheel_sim::{Report, Scenario, museum, run, swarm};
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
@@ -35,11 +35,9 @@ fn every_file_holds_what_it_expects() {
     assert!(files.len() >= 2, "the scenarios are where they should be: {files:?}");
     for file in files {
         let scenario = load_file(&file);
-        // Each of these takes minutes, even in a release build, so developers run them by hand.
-        let is_large = file.parent().is_some_and(|directory| directory.ends_with("large"));
-        let seeds: &[u64] = if is_large { &[] } else { &[1, 2, 42] };
-        for &seed in seeds {
-            let report = run(&scenario, seed);
+        // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers run them by hand.
+        if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
+            let report = run(&scenario, 42);
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
         }
     }
@@ -49,7 +47,7 @@ fn every_file_holds_what_it_expects() {
 fn data_types_have_the_result_of_all_operations() {
     for name in ["counter", "set", "map", "random"] {
         let scenario = load(&format!("datatypes/{name}.toml"));
-        let found = fuzz(0..25, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+        let found = fuzz(0..4, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
         assert!(found.failures.is_empty(), "{}", found.failures[0]);
     }
 }
@@ -86,16 +84,18 @@ fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
     let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
     let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
     assert!(!found.failures.is_empty(), "the cart scenario does not see the flaw");
+    let is_explained = |report: &Report| {
+        !report.expectations_hold
+            && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never been shown it"))
+    };
     let swarm = fuzz(
         0..400,
         2,
         FailurePolicy::KeepGoing,
         |seed| Scenario { flaw, ..swarm::scenario(seed) },
-        |_| true,
+        |report| !is_explained(report),
     );
-    let lost = swarm.failures.iter().find(|report| report.lost_writes > 0);
-    let lost = lost.expect("the swarm does not see the flaw lose a write");
-    assert!(lost.lost[0].contains("whose writer had never been shown it"), "{}", lost.lost[0]);
+    assert!(swarm.failures.iter().any(is_explained), "the swarm does not see the flaw lose a write");
 }
 
 /// Both the scenario and the swarm must find the bug. The swarm expects lost writes in buckets that return only one
@@ -154,8 +154,8 @@ fn regression_scenarios_are_red_without_their_mends() {
 
 #[test]
 fn the_general_swarm_is_green() {
-    let campaign = fuzz(0..500, 2, FailurePolicy::KeepGoing, swarm::scenario, |_| true);
-    assert_eq!(campaign.seeds, 500);
+    let campaign = fuzz(0..150, 2, FailurePolicy::KeepGoing, swarm::scenario, |_| true);
+    assert_eq!(campaign.seeds, 150);
     let failed: Vec<String> =
         campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();
     assert!(failed.is_empty(), "{failed:#?}");

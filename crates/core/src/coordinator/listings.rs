@@ -36,6 +36,7 @@ use crate::coverage::{
 };
 use crate::cx::Cx;
 use crate::deadlines::Timer;
+use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
 use crate::membership::Bucket;
 use crate::message::Message;
@@ -404,7 +405,10 @@ impl LocalScan {
     }
 
     fn start(self, cx: &mut Cx, mut scan: Box<Scan>) {
-        scan.one_value = OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
+        if !cx.has(Flaw::ListingsFindHiddenVersions) {
+            scan.one_value =
+                OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
+        }
         cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(self));
     }
 

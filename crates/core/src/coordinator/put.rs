@@ -59,6 +59,10 @@ impl Puts {
         unanswered.map(|put| put.ring).min()
     }
 
+    pub fn has_responded_puts(&self) -> bool {
+        self.running.values().any(|put| put.callers.is_empty())
+    }
+
     /// Includes puts that have responded, because they may still send their state to other nodes.
     pub fn is_running(&self, key: &Key) -> bool {
         self.running.values().any(|put| put.request.key == *key)
@@ -98,8 +102,11 @@ impl Puts {
             Some(RequestStatus::Done { dot, answer: None } | RequestStatus::Tried(dot)) => Some(dot),
             None => None,
         };
+        if put.needs.total <= 1 {
+            cx.env.lone_writes.on_put(cx.env.boot.number);
+        }
         let op = cx.next_request(Requester::Puts);
-        let (mut running, hint_home) = Put::new(cx, put, identity, vec![waiting], earlier_dot);
+        let (mut running, hint_home) = Put::new(cx, put, identity, vec![waiting], earlier_dot, &[]);
         let update = running.request.update(cx, earlier_dot, hint_home, running.policy);
         cx.apply(running.request.key.clone(), update, Waiter::Put(op));
         running.ticket = Some(cx.last_ticket());
@@ -110,7 +117,7 @@ impl Puts {
     /// Finishes a put of another coordinator, whose write has `dot` in `state`.
     pub fn adopt(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest, state: Siblings, dot: Dot) {
         let callers = vec![WaitingCaller { caller, expires_at: put.expires_at }];
-        self.replicate(cx, callers, put, (state, Some(dot)));
+        self.replicate(cx, callers, put, (state, Some(dot)), &[]);
     }
 
     /// Sends a write that has its dot to the present homes. This issues no dot, whatever the local store holds.
@@ -120,9 +127,10 @@ impl Puts {
         callers: Vec<WaitingCaller>,
         put: PutRequest,
         (state, dot): (Siblings, Option<Dot>),
+        silent_nodes: &[NodeId],
     ) {
         let (op, identity) = (cx.next_request(Requester::Puts), put.write.identity());
-        let (mut running, owed) = Put::new(cx, put, identity, callers, dot);
+        let (mut running, owed) = Put::new(cx, put, identity, callers, dot, silent_nodes);
         let update = Update::Merge { siblings: state.clone(), owed, policy: running.policy };
         cx.apply(running.request.key.clone(), update, Waiter::Put(op));
         running.send_state(cx, op, (state, dot));
@@ -137,14 +145,17 @@ impl Puts {
     /// Begins a put anew if callers wait for it and the ring has changed, because a quorum of former homes need not meet the
     /// quorum of a get. The function returns whether it has done so.
     fn follow_ring(&mut self, cx: &mut Cx, op: OpId) -> bool {
-        let Some(put) = self.running.get_mut(&op) else { return false };
-        let is_current = put.ring == cx.env.cluster.ring.version() || cx.has(Flaw::PutKeepsOldRing);
-        let Some(state) = put.new_state.clone().filter(|_| !is_current && !put.callers.is_empty()) else {
-            return false;
-        };
+        let is_old = |put: &Put| put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
+        self.running.get(&op).is_some_and(|put| is_old(put)) && self.begin_anew(cx, op, &[])
+    }
+
+    /// Chooses the nodes for a write with a dot again, if callers wait for it. The function returns whether it has done so.
+    fn begin_anew(&mut self, cx: &mut Cx, op: OpId, silent_nodes: &[NodeId]) -> bool {
+        let Some(put) = self.running.get_mut(&op).filter(|put| !put.callers.is_empty()) else { return false };
+        let Some(state) = put.new_state.clone() else { return false };
         let (callers, request) = (core::mem::take(&mut put.callers), put.request.clone());
         self.finish(cx, op);
-        self.replicate(cx, callers, request, state);
+        self.replicate(cx, callers, request, state, silent_nodes);
         true
     }
 
@@ -170,6 +181,13 @@ impl Puts {
     fn remote_dot(&self, cx: &Cx, identity: RequestId, key: &Key) -> Option<Dot> {
         let has_planted_bug = cx.has(Flaw::LateForwardIsNew) || cx.has(Flaw::ForwardRawPut);
         if has_planted_bug { None } else { self.remote_puts.dot(identity, key) }
+    }
+
+    /// Acknowledges the [lone writes](crate::membership::LoneWrites) that have waited for the state to be saved.
+    pub fn on_lone_boots_saved(&mut self, cx: &mut Cx) {
+        for op in self.running.keys().copied().collect::<Vec<_>>() {
+            self.advance(cx, op);
+        }
     }
 
     /// Sends the new state to the other nodes. The local store has applied the write, but it is not durable yet.
@@ -269,9 +287,12 @@ impl Puts {
                 put.count_copy(me, from);
                 put.slots.record_stored(from);
             }
-            // The node has ignored the write because its fence was too low. Send it again with the present fence.
-            Err(ReplicaError::Fenced(_)) => {
-                if let Some(hint_home) = put.slots.pending_write(from) {
+            // The node has ignored the write because its fence was too low. Send it again, unless this node could
+            // not adopt the fence, because its disk may be an old copy.
+            Err(ReplicaError::Fenced(fence)) => {
+                if let Some(hint_home) =
+                    put.slots.pending_write(from).filter(|_| cx.env.cluster.fence >= fence)
+                {
                     put.send(cx, op, from, hint_home);
                 }
             }
@@ -327,7 +348,11 @@ impl Puts {
         }
         // A put with a long timeout must not hold up a ring change.
         let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
+        let silent_nodes = put.must_move_fallback(cx).then(|| put.slots.silent_nodes());
         if is_overdue && self.follow_ring(cx, op) {
+            return Vec::new();
+        }
+        if silent_nodes.is_some_and(|nodes| self.begin_anew(cx, op, &nodes)) {
             return Vec::new();
         }
         let Some(put) = self.running.get_mut(&op) else { return Vec::new() };
@@ -355,6 +380,9 @@ impl Puts {
         let later_context = if cx.has(Flaw::ContextOfLaterWrites) { self.latest_context(op) } else { None };
         let Some(put) = self.running.get_mut(&op) else { return };
         if put.is_met() && !put.callers.is_empty() {
+            if cx.env.lone_writes.awaits_save && put.tally.by() == [cx.me()] {
+                return;
+            }
             let (siblings, dot) = put.new_state.clone().unwrap_or_default();
             let mut answer = Answer::new(&siblings, put.policy, dot, put.tally.by().to_vec());
             // The context covers only the state that this write has left, because the client has not seen later writes.

@@ -20,6 +20,7 @@ use alloc::vec::Vec;
 
 use super::cluster::{Cluster, ClusterDigest};
 use super::identity::are_equal_for_drivers;
+use super::lone_writes::LoneBoots;
 use super::member::{LastBoot, MemberStatus, Progress};
 use super::plan::{Plan, PlanError};
 use super::startup::{
@@ -77,13 +78,15 @@ struct SavedState {
     ring: RingVersion,
     fence: u64,
     reaping_fence: u64,
+    lone_boots: Option<LoneBoots>,
     revision: u64,
 }
 
 impl SavedState {
     fn of(env: &Env, revision: u64) -> Self {
         let (ring, fence) = (env.cluster.ring.version(), env.cluster.fence);
-        Self { digest: env.cluster_digest, ring, fence, reaping_fence: env.cluster.reaping_fence(), revision }
+        let (reaping_fence, lone_boots) = (env.cluster.reaping_fence(), env.lone_writes.to_save());
+        Self { digest: env.cluster_digest, ring, fence, reaping_fence, lone_boots, revision }
     }
 }
 
@@ -131,6 +134,7 @@ impl Gossip {
     pub fn start(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_some() {
             self.saved = SavedState::of(cx.env, self.revision);
+            cx.env.lone_writes.unheard = cx.env.cluster.active().filter(|node| *node != cx.me()).collect();
             let is_lost = cx.env.cluster.is_lost(cx.me());
             cx.env.needs_recovery = is_lost && !cx.has(Flaw::RecoveryForgottenByRestart);
         }
@@ -216,6 +220,7 @@ impl Gossip {
         }
         if has_status_changed {
             cx.env.members_changed = true;
+            cx.env.lone_writes.unheard.retain(|node| now.is_active(*node));
             cx.env.liveness.set_peers(me, now.remaining_nodes());
         }
         if now.ring.phase() == Some(Phase::Copying) && now.replica_counts() != before.replica_counts() {
@@ -334,6 +339,7 @@ impl Gossip {
         boot: Option<u64>,
     ) {
         self.startup.note_answer(cx.env, cx.time(), from, data, boot);
+        cx.env.lone_writes.unheard.remove(&from);
         let ready = data != PeerData::Undecided;
         if digest != cx.env.cluster_digest {
             // A node that waits on an empty disk has only assumptions about the cluster. A peer that takes part knows
@@ -341,7 +347,7 @@ impl Gossip {
             let is_assumed = cx.env.boot.cluster.is_none() && self.startup_state() == StartupState::Waiting;
             if !(is_assumed && ready) {
                 self.send_state(cx, from);
-            } else if !Self::all_peers(cx).contains(&from) {
+            } else if !self.all_peers(cx).contains(&from) {
                 // The peer has joined since the cluster was founded, so this node does not know it and has not sent it
                 // anything. All peers that this node knows may have left.
                 self.send_digest(cx, from);
@@ -355,7 +361,6 @@ impl Gossip {
         if digest == cx.env.cluster_digest || cx.env.boot.cluster.is_some() {
             self.take_part_if_ready(cx, ready);
         }
-        self.start_over_when_safe(cx);
     }
 
     fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
@@ -369,10 +374,7 @@ impl Gossip {
         if self.startup_state() == StartupState::Yielding {
             let is_whole = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
             self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
-            if ready {
-                self.startup.note_state(cx.env, theirs);
-            }
-            return self.start_over_when_safe(cx);
+            return self.note_state_while_yielding(cx, theirs, ready);
         }
         let is_lost = Self::lacks_data(cx, theirs);
         let is_refilling_old_copy = self.keeps_old_data() && cx.env.cluster.is_lost(cx.me());
@@ -430,6 +432,9 @@ impl Gossip {
         if cx.env.cluster.is_lost(cx.me()) && has_recovered && self.is_ready() {
             self.set_lost(cx, false);
         }
+        if self.is_known_to_majority {
+            cx.env.lone_writes.on_known_to_majority(!cx.env.hint_totals.totals().is_empty());
+        }
         self.save(cx);
         self.report_progress(cx, work);
         self.rearm(cx);
@@ -438,14 +443,14 @@ impl Gossip {
     /// Saves the state, unless it is on the disk already. With a new disk, the node saves nothing until it has heard
     /// from the cluster. Otherwise, the next start would find a cluster state on the disk. The node would then not
     /// notice any more that the disk may have replaced a lost one.
-    fn save(&mut self, cx: &mut Cx) {
+    pub fn save(&mut self, cx: &mut Cx) {
         if cx.env.boot.cluster.is_none() && self.startup_state() == StartupState::Waiting {
             return;
         }
         let state = SavedState::of(cx.env, self.revision);
         if self.saving.is_none() && state != self.saved && cx.storage_has_room() {
             self.saving = Some(state);
-            let cluster = Arc::clone(&cx.env.cluster);
+            let cluster = Arc::clone(&cx.env.cluster).with_lone_boots(state.lone_boots);
             cx.storage(StorageOp::SaveCluster { cluster }, Waiter::ClusterSaved);
         }
     }
@@ -455,6 +460,7 @@ impl Gossip {
             && is_saved
         {
             self.saved = state;
+            cx.env.lone_writes.on_saved(state.lone_boots);
         }
         let saved = self.saved.revision;
         let decided =
@@ -462,7 +468,8 @@ impl Gossip {
         for (call, plan, revision) in decided {
             admin_reply(cx, call, if revision <= saved { Ok(plan) } else { Err(PlanError::NotKept) });
         }
-        if !self.unanswered_calls.is_empty() || (is_saved && !self.has_saved_reaping(cx.env)) {
+        let is_urgent = !self.has_saved_reaping(cx.env) || cx.env.lone_writes.awaits_save;
+        if !self.unanswered_calls.is_empty() || (is_saved && is_urgent) {
             self.save(cx);
         }
         self.gossip_soon(cx);
@@ -500,7 +507,7 @@ impl Gossip {
     }
 
     fn random_peers(&self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
-        let mut peers = Self::all_peers(cx);
+        let mut peers = self.all_peers(cx);
         // The chosen peers move to the end of the list, the first one last.
         let left = peers.len().saturating_sub(count);
         for last in (left..peers.len()).rev() {
@@ -511,8 +518,8 @@ impl Gossip {
         peers
     }
 
-    fn all_peers(cx: &Cx) -> Vec<NodeId> {
-        let cluster = &cx.env.cluster;
+    fn all_peers(&self, cx: &Cx) -> Vec<NodeId> {
+        let cluster = self.startup.latest_cluster(cx.env);
         let named = cx.env.config.founders.iter().filter(|node| !cluster.members.contains_key(node));
         let mut peers = Vec::with_capacity(cluster.members.len());
         peers.extend(cluster.remaining_nodes().chain(named.copied()).filter(|node| *node != cx.me()));
@@ -522,13 +529,13 @@ impl Gossip {
     /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows the current
     /// state.
     fn send_digest_to_many(&self, cx: &mut Cx) {
-        let all = Self::all_peers(cx);
+        let all = self.all_peers(cx);
         let some = if all.len() > PEERS_ASKED_MAX { self.random_peers(cx, PEERS_ASKED_MAX) } else { all };
         some.into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
     fn send_digest_to_all(&self, cx: &mut Cx) {
-        Self::all_peers(cx).into_iter().for_each(|node| self.send_digest(cx, node));
+        self.all_peers(cx).into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
     pub fn is_ready(&self) -> bool {

@@ -3,14 +3,20 @@
 //! Each fact is an entry of the cluster's [`Metadata`](super::Metadata), so releases that do not know it still store it
 //! and pass it on. The fact is the count of the entry, of which a merge keeps the higher one.
 
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::cluster::Cluster;
+use super::lone_writes::LoneBoots;
+use super::metadata::MetadataValue;
 use super::props::Props;
 use super::register::Register;
 
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
 const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
+const LONE_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
 const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
 
 impl Cluster {
@@ -37,6 +43,27 @@ impl Cluster {
         self.record(KEPT_COPIES_ENTRY, self.kept_copies().saturating_add(1));
     }
 
+    /// Removes and returns the lone boots of the node that has saved this state. Unlike the other facts, they are only on
+    /// the disk of that node.
+    pub(crate) fn take_lone_boots(self: &mut Arc<Self>) -> Option<LoneBoots> {
+        let entry = self.metadata.get(LONE_BOOTS_ENTRY)?;
+        let boots = LoneBoots { first: entry.count, were_heard: entry.value.is_some() };
+        Arc::make_mut(self).metadata.remove(LONE_BOOTS_ENTRY);
+        Some(boots)
+    }
+
+    /// Returns the state to save.
+    pub(super) fn with_lone_boots(mut self: Arc<Self>, boots: Option<LoneBoots>) -> Arc<Self> {
+        // An earlier release spreads the entry, if it is started on such a disk.
+        self.take_lone_boots();
+        if let Some(LoneBoots { first, were_heard }) = boots {
+            let value = were_heard.then(|| MetadataValue(Vec::new()));
+            let entry = Register { count: first, value, ..Register::default() };
+            Arc::make_mut(&mut self).metadata.insert(LONE_BOOTS_ENTRY.into(), entry);
+        }
+        self
+    }
+
     /// Records the buckets and bucket types whose first properties have another `n_val` in `other`. Call this before
     /// the two are merged: the properties that win do not show that keys were written under those that lose.
     pub(super) fn record_competing_homes(&mut self, other: &Self) {
@@ -48,7 +75,7 @@ impl Cluster {
         let theirs = |name: &[u8]| other.types.get(name).map(|theirs| &theirs.props);
         let types = self.types.iter().filter(|(name, ours)| competes(&ours.props, theirs(name)));
         let types = types.map(|(name, _)| homes_entry(name, b""));
-        for name in buckets.chain(types).collect::<alloc::vec::Vec<_>>() {
+        for name in buckets.chain(types).collect::<Vec<_>>() {
             self.record(&name, 1);
         }
     }
@@ -73,5 +100,6 @@ fn homes_entry(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
 
 /// Checks whether an entry with this name is a fact of this module.
 pub(super) fn is_history(name: &[u8]) -> bool {
-    name == REAPING_ENTRY || name == KEPT_COPIES_ENTRY || name.starts_with(&HOMES_ENTRY_PREFIX)
+    [REAPING_ENTRY, KEPT_COPIES_ENTRY, LONE_BOOTS_ENTRY].contains(&name)
+        || name.starts_with(&HOMES_ENTRY_PREFIX)
 }

@@ -14,6 +14,8 @@
 //! return, but no acknowledged write is lost that any node still holds.
 
 use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
 
 use super::cluster::Cluster;
 use super::store_copies::{NotReadyReason, StoreMark};
@@ -21,6 +23,7 @@ use crate::boundary::Quorum;
 use crate::cx::Env;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
+use crate::ring::Phase;
 use crate::time::Instant;
 
 /// The number of peers that a node asks after its start, if the cluster has more than that.
@@ -62,6 +65,8 @@ pub(super) struct StartupCheck {
     needed_since: Option<Instant>,
     /// The highest fence of the peers that take part, as they have reported it to this node while it yields.
     peers_fence: Option<u64>,
+    /// The states of the peers, merged with that of this node while it yields.
+    merged: Option<Arc<Cluster>>,
     /// This is true if another member has kept an old copy since this disk was saved.
     has_peer_kept_copy: bool,
     /// The peers whose state does not show that this disk is an old copy.
@@ -126,11 +131,28 @@ impl StartupCheck {
         self.answers.insert(from, PeerAnswer { at: now, data, boot, since });
     }
 
-    /// Notes the state of a peer that takes part, which a yielding node does not merge.
-    pub fn note_state(&mut self, env: &Env, theirs: &Cluster) {
-        self.peers_fence = self.peers_fence.max(Some(theirs.fence));
-        self.has_peer_kept_copy |=
-            env.boot.cluster.is_some() && theirs.kept_copies() > env.cluster.kept_copies();
+    /// Notes the state of a peer while this node yields. `ready` tells whether that peer takes part.
+    pub fn note_state(&mut self, env: &Env, theirs: &Cluster, ready: bool) {
+        if env.config.flaw != Some(Flaw::OldCopyWaitsForFormerMembers) {
+            Arc::make_mut(self.merged.get_or_insert_with(|| Arc::clone(&env.cluster))).merge(theirs);
+        }
+        if ready {
+            self.peers_fence = self.peers_fence.max(Some(theirs.fence));
+            self.has_peer_kept_copy |=
+                env.boot.cluster.is_some() && theirs.kept_copies() > env.cluster.kept_copies();
+        }
+    }
+
+    /// Returns the state that says who the members are. An old copy may know members that have gone, and lack new ones.
+    pub fn latest_cluster<'a>(&'a self, env: &'a Env) -> &'a Arc<Cluster> {
+        self.merged.as_ref().unwrap_or(&env.cluster)
+    }
+
+    /// Returns the other members that have recently answered that they take part.
+    pub fn ready_members(&self, env: &Env, now: Instant) -> Vec<NodeId> {
+        let is_ready = |answer: &PeerAnswer| answer.data != PeerData::Undecided;
+        let members = self.latest_cluster(env).active();
+        members.filter(|node| self.valid_answer(env, now, *node).is_some_and(is_ready)).collect()
     }
 
     pub fn note_rejection(&mut self, now: Instant, by: NodeId) {
@@ -187,7 +209,8 @@ impl StartupCheck {
     }
 
     /// Checks whether so many other members lack data that this disk may have the last copy of an acknowledged write.
-    /// Members that wait as this one does always count, because none of them could ever go first. Members that recover
+    /// Members that wait as this one does always count, because none of them could ever go first. So do removed homes,
+    /// because their replacement waits for this node. Members that recover
     /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back. They also
     /// count if they have kept old copies themselves: they may have stopped waiting just before this node began.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
@@ -200,9 +223,10 @@ impl StartupCheck {
             PeerData::Recovering => is_harmless || self.has_peer_kept_copy,
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
-        let lacking =
-            cluster.active().filter_map(|node| self.valid_answer(env, now, node)).filter(lacks_data);
-        lacking.count() > others_that_may_lack_data(env) as usize
+        let latest = self.latest_cluster(env);
+        let lacking = latest.active().filter_map(|node| self.valid_answer(env, now, node)).filter(lacks_data);
+        lacking.count() + removed_homes(latest, config.node) as usize
+            > others_that_may_lack_data(env) as usize
             && self.rejecting_peer(env, now).is_none()
             && config.flaw != Some(Flaw::OldCopiesWaitForEachOther)
     }
@@ -231,8 +255,8 @@ impl StartupCheck {
     /// with the lowest ID goes first. A node does not wait until the others have recovered: that can take longer than
     /// [`DAMAGED_STORE_WAIT_INTERVALS`].
     fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
-        let Env { config, cluster, .. } = env;
-        let (mut lacking, mut is_first) = (0_u32, true);
+        let (config, cluster) = (&env.config, self.latest_cluster(env));
+        let (mut lacking, mut is_first) = (removed_homes(cluster, config.node), true);
         for node in cluster.active().filter(|node| *node != config.node) {
             let data = self.valid_answer(env, now, node).map(|answer| answer.data);
             if data != Some(PeerData::Whole) {
@@ -258,6 +282,15 @@ impl StartupCheck {
             }),
         }
     }
+}
+
+/// Counts the homes that have gone, and whose partitions cannot be copied to other members while `me` takes no part.
+fn removed_homes(cluster: &Cluster, me: NodeId) -> u32 {
+    let is_copying =
+        |node: &NodeId| cluster.ring.phase() == Some(Phase::Copying) && cluster.ring.homes().contains(node);
+    let is_missed =
+        |node: &&NodeId| cluster.awaits_replacement(**node) || (cluster.is_gone(**node) && is_copying(node));
+    if cluster.is_active(me) { cluster.members.keys().filter(is_missed).count() as u32 } else { 0 }
 }
 
 /// Returns W - 2.

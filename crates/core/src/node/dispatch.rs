@@ -56,6 +56,9 @@ impl Machines {
                 self.reaper.release_drops(cx);
             }
         }
+        if core::mem::take(&mut cx.env.lone_writes.needs_save) {
+            self.gossip.save(cx);
+        }
         if core::mem::take(&mut cx.env.needs_recovery) {
             self.exchanges.recover(cx);
         }
@@ -311,6 +314,7 @@ impl Machines {
             Message::Membership(message) => {
                 let known = Arc::clone(&cx.env.cluster);
                 self.gossip.on_message(cx, from, message);
+                self.start_over_when_safe(cx);
                 self.reject_waiting_clients(cx, &known);
                 self.serve_waiting_clients(cx);
             }
@@ -412,6 +416,7 @@ impl Machines {
             Some(Requester::Hints(home)) => self.hints.on_write_reply(cx, home, op, result),
             Some(Requester::Exchanges) => self.exchanges.on_write_reply(cx, op),
             Some(Requester::Handoff) => self.handoff.on_write_reply(cx, from, op, result),
+            Some(Requester::Rescue) if result.is_ok() => self.on_write_rescued(cx, op),
             _ => {}
         }
     }

@@ -72,6 +72,8 @@ impl Machines {
             (Page { result, .. }, Some(Waiter::HandoffScan { partition })) => {
                 self.handoff.on_page(cx, partition, result);
             }
+            (Page { result, .. }, Some(Waiter::RescueScan)) => self.on_rescue_page(cx, result),
+            (Hints { result, .. }, Some(Waiter::RescueScan)) => self.on_rescue_hints(cx, result),
             (Page { result, .. }, Some(Waiter::ReapScan)) => self.reaper.on_page(cx, result),
             (Occupied { result, .. }, Some(Waiter::HandoffSurvey)) => self.handoff.on_occupied(cx, result),
             (Names { result, .. }, Some(Waiter::ReapNames { op, keys })) => {
@@ -87,7 +89,13 @@ impl Machines {
                 let fence = cx.env.cluster.fence;
                 cx.send(from, Message::Reap(ReapMessage::Agree { op, keys, fence }));
             }
-            (Saved { result, .. }, Some(Waiter::ClusterSaved)) => self.gossip.on_saved(cx, result.is_ok()),
+            (Saved { result, .. }, Some(Waiter::ClusterSaved)) => {
+                let was_awaited = cx.env.lone_writes.awaits_save;
+                self.gossip.on_saved(cx, result.is_ok());
+                if was_awaited {
+                    self.puts.on_lone_boots_saved(cx);
+                }
+            }
             (Found { result, .. }, Some(Waiter::Coverage(scan))) => {
                 self.listings.on_scanned(cx, &scan, result);
             }

@@ -6,18 +6,13 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
-use cartwheel_core::coverage::{
-    CoverageError, CoverageOp, CoverageRequest, Entry, EntryPage, Listing, Part, Scan,
-};
+use cartwheel_core::coverage::{CoverageError, CoverageOp, CoverageRequest, Entry, Listing, Part};
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::membership::{Bucket, Cluster, Contact, LastBoot, Props};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::{HintTotal, Record};
-use cartwheel_core::ring::{Partition, Ring, RingEpoch};
-use cartwheel_core::storage::{
-    Page, RecordSummary, StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket,
-};
+use cartwheel_core::ring::{Ring, RingEpoch};
+use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
@@ -28,6 +23,7 @@ use cartwheel_core::{
 const PARTITIONS: u32 = 64;
 
 mod describe;
+mod store;
 
 pub struct TestCluster {
     pub now: Instant,
@@ -71,20 +67,6 @@ pub struct TestCluster {
     /// Everything that happened, with one line for each event. Messages for anti-entropy, membership and failure
     /// detection are left out.
     pub log: Vec<String>,
-}
-
-fn names(disk: &BTreeMap<Key, Record>, keys: &[Key]) -> Vec<RecordSummary> {
-    let name = |key: &Key| RecordSummary {
-        digest: disk.get(key).map(|record| record.siblings.digest()),
-        is_owed: disk.get(key).is_some_and(|record| !record.hints.is_empty()),
-    };
-    keys.iter().map(name).collect()
-}
-
-/// Scans a disk. Each value is also the index entry of its key.
-fn scan_disk(disk: &BTreeMap<Key, Record>, scan: &Scan) -> EntryPage {
-    let records = disk.iter().map(|(key, record)| (key, &record.siblings));
-    scan.of(records, PARTITIONS, |data| vec![("value".into(), data.clone())])
 }
 
 /// Returns a key whose homes among five nodes are n1, n2 and n3, and whose fallbacks are n4 and n5.
@@ -583,120 +565,6 @@ impl TestCluster {
             }
         }
     }
-
-    fn store(&mut self, node: u64, StorageRequest { ticket, op }: StorageRequest) {
-        let failed = self.broken.contains(&node);
-        let disk = self.disks.get_mut(&node).unwrap();
-        let completion = match op {
-            StorageOp::Read { key } => {
-                let held = disk.get(&key).map(|record| record.siblings.clone()).unwrap_or_default();
-                let result = if failed { Err(StorageError::Failed) } else { Ok(held) };
-                StorageCompletion::Read { ticket, result }
-            }
-            StorageOp::ScanHints { home, .. } => {
-                let hinted = disk.iter().filter(|(_, record)| record.hints.contains(&home));
-                let hints = hinted.map(|(key, record)| (key.clone(), record.siblings.clone())).collect();
-                StorageCompletion::Hints { ticket, result: Ok(hints) }
-            }
-            StorageOp::TreeHashes { partition, nodes } => {
-                let tree = tree(disk, partition);
-                let hashes = nodes.iter().map(|node| tree.hash(*node)).collect();
-                StorageCompletion::TreeHashes { ticket, result: Ok(hashes) }
-            }
-            StorageOp::LeafKeys { partition, leaves } => {
-                StorageCompletion::LeafKeys { ticket, result: Ok(leaf_keys(disk, partition, &leaves)) }
-            }
-            StorageOp::ScanPartition { partition, after, limit } => {
-                let fits = |key: &Key, record: &Record| {
-                    key.token().partition(PARTITIONS) == partition && record.hints.is_empty()
-                };
-                StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
-            }
-            StorageOp::ScanTombstones { after, limit } => {
-                let fits = |_: &Key, record: &Record| !record.siblings.is_found() && record.hints.is_empty();
-                StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
-            }
-            StorageOp::Scan { scan } => {
-                let result = if failed { Err(StorageError::Failed) } else { Ok(scan_disk(disk, &scan)) };
-                StorageCompletion::Found { ticket, result }
-            }
-            StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: Ok(occupied(disk)) },
-            StorageOp::Names { keys } => StorageCompletion::Names { ticket, result: Ok(names(disk, &keys)) },
-            StorageOp::SaveCluster { .. } if failed => {
-                StorageCompletion::Saved { ticket, result: Err(StorageError::Failed) }
-            }
-            StorageOp::SaveCluster { cluster } => {
-                self.clusters.insert(node, cluster);
-                StorageCompletion::Saved { ticket, result: Ok(()) }
-            }
-            StorageOp::Apply { .. } if self.hung.contains(&node) => return,
-            StorageOp::Apply { .. } if failed => {
-                StorageCompletion::Applied { ticket, result: Err(StorageError::Failed) }
-            }
-            StorageOp::Apply { key, update } => {
-                let applied = update.apply(disk.get(&key)).map(|(record, change)| {
-                    match record {
-                        Some(record) => disk.insert(key, record),
-                        None => disk.remove(&key),
-                    };
-                    change
-                });
-                StorageCompletion::Applied { ticket, result: Ok(applied) }
-            }
-        };
-        let is_update = matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. });
-        self.handle(node, Input::Storage(completion));
-        match self.unsynced.get_mut(&node) {
-            Some(held) if is_update => held.push(ticket),
-            None if is_update => {
-                self.handle(node, Input::Storage(StorageCompletion::Synced { through: ticket }));
-            }
-            _ => {}
-        }
-    }
-}
-
-fn tree(disk: &BTreeMap<Key, Record>, partition: Partition) -> MerkleTree {
-    let mut tree = MerkleTree::default();
-    for (key, record) in disk.iter().filter(|(key, _)| key.token().partition(PARTITIONS) == partition) {
-        tree.replace(key, &Siblings::default(), &record.siblings, PARTITIONS);
-    }
-    tree
-}
-
-fn occupied(disk: &BTreeMap<Key, Record>) -> Vec<Partition> {
-    let mut occupied: Vec<Partition> = disk.keys().map(|key| key.token().partition(PARTITIONS)).collect();
-    // Keys are sorted by their tokens, so the keys of a partition are next to each other.
-    occupied.dedup();
-    occupied
-}
-
-fn leaf_keys(
-    disk: &BTreeMap<Key, Record>,
-    partition: Partition,
-    leaves: &[Leaf],
-) -> Vec<(Key, cartwheel_core::version::Digest)> {
-    let within = |key: &Key| {
-        key.token().partition(PARTITIONS) == partition && leaves.contains(&Leaf::of(key.token(), PARTITIONS))
-    };
-    let held = disk.iter().filter(|(key, _)| within(key));
-    held.map(|(key, record)| (key.clone(), record.siblings.digest())).collect()
-}
-
-fn page(
-    disk: &BTreeMap<Key, Record>,
-    after: Option<&Key>,
-    limit: u32,
-    fits: impl Fn(&Key, &Record) -> bool,
-) -> Page {
-    let later =
-        disk.iter().filter(|(key, record)| after.is_none_or(|after| *key > after) && fits(key, record));
-    let mut records: Vec<(Key, Siblings)> =
-        later.map(|(key, record)| (key.clone(), record.siblings.clone())).take(limit as usize + 1).collect();
-    let more = records.len() > limit as usize;
-    records.truncate(limit as usize);
-    let next = if more { records.last().map(|(key, _)| key.clone()) } else { None };
-    Page { records, next }
 }
 
 fn put(value: &'static str, context: Context, options: WriteOptions) -> ClientOp {

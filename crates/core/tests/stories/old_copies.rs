@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Context;
-use cartwheel_core::{Event, Quorum};
+use cartwheel_core::{Event, Quorum, WriteOptions};
 
 use crate::LONG;
 use crate::lab::{TestCluster, key};
@@ -52,6 +52,30 @@ fn an_old_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.advance(LONG);
     assert!(cluster.reply(read).unwrap().as_ref().is_err(), "the old copy has no vote");
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [0, 0, 0]);
+}
+
+#[test]
+fn a_write_that_only_an_old_copy_holds_outlives_it_and_brings_nothing_back() {
+    for restarts in 0..3 {
+        let mut cluster = TestCluster::new(3);
+        cluster.put(1, "milk", Context::EMPTY);
+        let copy = cluster.copy_disk(1);
+        delete_and_reap(&mut cluster);
+        cluster.cut.insert(1);
+        cluster.restart_all(vec![copy]);
+        cluster.advance(LONG);
+        let put = cluster.put_with(1, "bread", WriteOptions { w: Quorum::One, ..WriteOptions::default() });
+        assert!(cluster.reply(put).unwrap().is_ok());
+        for _ in 0..restarts {
+            cluster.restart_beside_silent_peers(1);
+            cluster.advance(LONG);
+        }
+        cluster.cut.clear();
+        cluster.advance(LONG);
+        assert_eq!(nodes_that_started_over(&cluster), ["n1"]);
+        let read = cluster.get(2, Quorum::All);
+        assert_eq!(cluster.values(read), ["bread"]);
+    }
 }
 
 #[test]

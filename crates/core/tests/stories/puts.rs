@@ -1,7 +1,7 @@
 //! Tests that puts succeed while homes, coordinators or disks fail.
 
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{ClientError, Event, Quorum};
+use cartwheel_core::{ClientError, Event, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
 use crate::{LONG, SHORT};
@@ -30,6 +30,20 @@ fn a_fallback_that_is_late_still_counts_for_w() {
     cluster.sync(5);
     let by: Vec<u64> = cluster.reply(put).unwrap().as_ref().unwrap().by.iter().map(|node| node.0).collect();
     assert_eq!(by, [1, 5]);
+}
+
+#[test]
+fn a_fallback_for_a_home_that_was_only_slow_can_stand_in_for_one_that_is_down() {
+    let mut cluster = TestCluster::new(5);
+    cluster.cut.extend([3, 5]);
+    cluster.unsynced = [(2, vec![])].into();
+    cluster.timeout = Some(LONG);
+    let put = cluster.put_with(1, "milk", WriteOptions { w: Quorum::All, ..WriteOptions::default() });
+    cluster.advance(SHORT);
+    assert_eq!(cluster.disk(4).1, [2]);
+    cluster.sync(2);
+    cluster.advance(LONG);
+    assert_eq!((cluster.values(put), cluster.disk(4).1), (vec!["milk".to_owned()], vec![3]));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Refuses values that are out of range or contradict each other. An error names the key and the allowed values.
 
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use cartwheel_core::flaw::Flaw;
@@ -118,7 +119,20 @@ impl Scenario {
                 return Err((key, message.into()));
             }
         }
-        Ok(())
+        let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
+        match workload.requests.listed.iter().position(|it| !visits.contains(&(it.at, it.client))) {
+            Some(index) => {
+                let key = format!("workload.{}.requests.listed[{index}]", workload.kind.name());
+                Err((key, "no `[[visit]]` has this `at` and this `client`".into()))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Removes what `requests.listed` says about visits that the scenario no longer lists.
+    pub(crate) fn forget_removed_visits(&mut self) {
+        let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
+        self.workload.requests.listed.retain(|it| visits.contains(&(it.at, it.client)));
     }
 
     fn check_faults(&self) -> Result<(), (String, String)> {

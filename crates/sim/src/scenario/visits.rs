@@ -25,9 +25,6 @@ pub struct VisitSpec {
     /// The number of keys that a `read` visit reads, beginning with `cart`.
     #[serde(default = "count::<1>", skip_serializing_if = "equals::<1>")]
     pub reads: u32,
-    /// The default is `read`.
-    #[serde(default, skip_serializing_if = "ContextSpec::is_read")]
-    pub context: ContextSpec,
     /// Blind visits have no read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read: Option<RequestSpec>,
@@ -62,29 +59,6 @@ impl VisitAction {
     }
 }
 
-/// The context that a write after a read carries. Scenario files write this as the `context` of a visit.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum ContextSpec {
-    /// The context is that of the visit's read.
-    #[default]
-    Read,
-    /// The context is that of an earlier visit of the client to this key, if there was one.
-    Stale,
-    /// The context is that of an earlier visit of the client to a key with a lower number, if there was one.
-    Foreign,
-    /// The visit does what a node does for a delete without a context. If its read cannot meet R, it reads again with
-    /// R = 1. It writes at the same node, and only if it has found the key.
-    None,
-}
-
-impl ContextSpec {
-    #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
-    fn is_read(&self) -> bool {
-        *self == Self::Read
-    }
-}
-
 /// Scenario files write this as the `read` or `write` of a visit, such as `read = { node = 1 }`. Only `node` is required.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -100,12 +74,6 @@ pub struct RequestSpec {
     /// The client crashes while it waits for the response to the first attempt, unless the response arrives before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash: Option<CrashSpec>,
-    /// The default is the `request_timeout` of the nodes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub timeout: Option<Span>,
-    /// If `true`, a put of a plain value takes the request id of the previous write of any client.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub reuse_id: bool,
 }
 
 /// A crash of the client, not of a node, during a request.

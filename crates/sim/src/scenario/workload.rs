@@ -5,7 +5,7 @@ mod requests;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::requests::RequestMix;
+pub use self::requests::{ContextSpec, RequestMix, UnusualVisit};
 use super::checks::check_range;
 use super::{Latency, Probability};
 

@@ -22,6 +22,8 @@ pub(super) struct Call {
     pub offered_to: Vec<u32>,
     /// The nodes that have refused a hint for the key meanwhile.
     pub without_room: Vec<u32>,
+    /// This is true if a node has refused a write of the key meanwhile, because of the size of its siblings.
+    pub has_met_size_limit: bool,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -56,6 +58,7 @@ impl Simulator<'_> {
                 ring: None,
                 offered_to: Vec::new(),
                 without_room: Vec::new(),
+                has_met_size_limit: false,
                 has_reached_node: false,
                 expires_ns,
                 seed,
@@ -99,12 +102,18 @@ impl Simulator<'_> {
 
     /// Notes for the running writes of a key which nodes deal with them.
     pub(super) fn observe_writes(&mut self, node: u32, event: &CoreEvent) {
-        let (CoreEvent::Forwarded { key, .. } | CoreEvent::HintRefused { key, .. }) = event else { return };
+        let (CoreEvent::Forwarded { key, .. }
+        | CoreEvent::HintRefused { key, .. }
+        | CoreEvent::SiblingRefused { key, .. }) = event
+        else {
+            return;
+        };
         let is_write_of_key = |call: &&mut Call| call.needs.is_some() && call.key == *key;
         for call in self.calls.values_mut().filter(is_write_of_key) {
             match event {
                 CoreEvent::Forwarded { to, .. } if call.node == node => call.offered_to.push(to.0 as u32),
                 CoreEvent::HintRefused { .. } => call.without_room.push(node + 1),
+                CoreEvent::SiblingRefused { .. } => call.has_met_size_limit = true,
                 _ => {}
             }
         }

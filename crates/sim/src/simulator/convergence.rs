@@ -22,7 +22,7 @@ const CHECK_SHIFT: Duration = Duration::from_micros(1_700);
 const STORAGE_REQUESTS: &str = "storage requests";
 
 /// The number of keys to read after each check, in scenarios where only read repair can make the homes converge.
-const KEYS_PER_CHECK: u64 = 10;
+pub(super) const KEYS_PER_CHECK: u64 = 10;
 
 impl Simulator<'_> {
     /// Checks whether the cluster has converged, and does the next step towards the end of the run.

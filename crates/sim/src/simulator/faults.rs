@@ -102,6 +102,7 @@ impl Simulator<'_> {
                 self.processes[node as usize].clock.suspended_ns += paused_ns;
                 self.count(Counter::Suspends);
             }),
+            Fault::ClockJump { by_ms: 0, .. } => Err("the clock jumped by 0 ms"),
             Fault::ClockJump { by_ms, .. } => {
                 self.processes[node as usize].clock.offset_us += by_ms * 1_000;
                 self.count(Counter::ClockJumps);

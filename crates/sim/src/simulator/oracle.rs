@@ -309,6 +309,7 @@ impl Oracle {
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, output: &Output) {
         let node = name(node);
         self.rest.on_output(snapshot.at_ns, node, output);
+        self.quorums.end_waits(snapshot, node);
         self.saved_state.on_output(snapshot, node, output, &mut self.findings);
         match output {
             Output::Reply(reply) => self.on_client_reply(snapshot, node, reply),
@@ -348,6 +349,7 @@ impl Oracle {
             }
             Output::Event(Event::RingSuperseded { .. }) => self.overlap.on_rings_collided(),
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
+            Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
             Output::Event(Event::HintRefused { home, key }) => self.hints_suffice.on_hint_refused(*home, key),
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.recovery.on_partition_recovered(node, *partition);

@@ -11,7 +11,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Input, ReadOptions};
 
 use self::final_reads::FinalReads;
 use super::Simulator;
-use super::convergence::CHECK_INTERVAL;
+use super::convergence::{CHECK_INTERVAL, KEYS_PER_CHECK};
 
 /// The maximum time, besides the phase of rest, in which nodes may still find something to do after converging.
 const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
@@ -57,7 +57,12 @@ impl Simulator<'_> {
         let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
         let is_overdue = self.rest.began_ns.is_some_and(|ns| self.now > ns + rest_ns + ACTIVITY_NS_MAX);
         // The run must not end while members pass on a new state of the cluster.
-        let may_end = self.continue_final_reads() && (rest_ns > 0 || self.cluster_states_agree());
+        let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.cluster_states_agree());
+        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped one.
+        if may_end && !self.scenario.cluster.anti_entropy && !self.homes_agree() {
+            self.read_keys(KEYS_PER_CHECK);
+            may_end = false;
+        }
         if !may_end || rest_ns == 0 {
             self.converged = may_end || is_overdue;
             return;

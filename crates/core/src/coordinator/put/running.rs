@@ -43,6 +43,8 @@ pub(super) struct Put {
     pub ticket: Option<Ticket>,
     /// This is true if the driver was asked to cancel that update.
     pub is_stalled: bool,
+    /// This is true if the put was begun anew to give a fallback to another home.
+    pub has_moved_fallback: bool,
     /// The state to send to the other nodes, and the dot of the write, once the write has one.
     pub new_state: Option<(Siblings, Option<Dot>)>,
     pub started_at: Instant,
@@ -60,18 +62,21 @@ pub(super) struct WaitingCaller {
 }
 
 impl Put {
-    /// Chooses the nodes that must store the write. The function also returns the home for which this node must store a hint.
+    /// Chooses the nodes that must store the write. `silent_nodes` count as suspected.
+    /// The function also returns the home for which this node must store a hint.
     pub fn new(
         cx: &Cx,
         request: PutRequest,
         identity: RequestId,
         callers: Vec<WaitingCaller>,
         earlier_dot: Option<Dot>,
+        silent_nodes: &[NodeId],
     ) -> (Self, Option<NodeId>) {
         let (needs, now) = (request.needs, cx.time());
         let placement = cx.placement(&request.key, needs.n);
-        let (slots, hint_home) =
-            Slots::choose(cx.me(), &placement, needs.sloppy, |node| cx.env.is_unavailable(node));
+        let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
+            cx.env.is_unavailable(node) || silent_nodes.contains(&node)
+        });
         let put = Self {
             identity,
             policy: cx.policy(&request.key),
@@ -82,6 +87,7 @@ impl Put {
             earlier_dot,
             ticket: None,
             is_stalled: false,
+            has_moved_fallback: !silent_nodes.is_empty(),
             new_state: None,
             started_at: now,
             sent_at: now,
@@ -133,6 +139,14 @@ impl Put {
         for (node, hint_home) in writes {
             self.send(cx, op, node, hint_home);
         }
+    }
+
+    /// Returns whether the put must begin anew, so that a fallback can stand in for another home. Within one put it cannot,
+    /// because its reply does not name its hint. This happens only once, or slow nodes might never count.
+    pub fn must_move_fallback(&self, cx: &Cx) -> bool {
+        !self.has_moved_fallback
+            && cx.time() >= self.repetition.0
+            && self.slots.has_misplaced_fallback(|node| cx.env.is_unavailable(node))
     }
 
     /// Returns whether an earlier attempt or another coordinator may have executed the put.
@@ -287,9 +301,24 @@ impl Put {
                 self.request.needs.sloppy && !self.callers.is_empty() && self.slots.has_spare_copy(cx.me());
             match self.slots.next_fallback(cx.env.config.node, home, suspected) {
                 Some(fallback) => self.send(cx, op, fallback, Some(home)),
-                None if !needs_vote && !cx.may_store_hint(home, key) => self.slots.record_missing_hint(home),
-                None => cx.apply(key.clone(), Update::Owe { home }, Waiter::PutHint { op, home }),
+                None if home != cx.me() && !needs_vote && !cx.may_store_hint(home, key) => {
+                    self.slots.record_missing_hint(home);
+                }
+                None => cx.apply(key.clone(), self.local_hint(cx.me(), home), Waiter::PutHint { op, home }),
             }
+        }
+    }
+
+    /// Returns the update that stores a hint for `home` on this node. It includes the state, unless the store has issued the dot
+    /// and so has the write for certain. If this node itself is that home, it needs only the state.
+    fn local_hint(&self, me: NodeId, home: NodeId) -> Update {
+        match &self.new_state {
+            Some((siblings, _)) if self.ticket.is_none() || home == me => Update::Merge {
+                siblings: siblings.clone(),
+                owed: (home != me).then_some(home),
+                policy: self.policy,
+            },
+            _ => Update::Owe { home },
         }
     }
 

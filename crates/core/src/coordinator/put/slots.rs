@@ -136,6 +136,30 @@ impl Slots {
         writes
     }
 
+    /// Returns whether a home has no vote and no fallback, while one was used up for a home that has then voted itself.
+    pub fn has_misplaced_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
+        let is_spare = |&(node, home): &(NodeId, NodeId)| {
+            let is_available = !suspected(node) && !self.has_refused(node);
+            node != home && is_available && self.slots.iter().any(|slot| slot.voter == Some(home))
+        };
+        self.slots.iter().any(|slot| slot.is_settled && slot.voter.is_none())
+            && self.fallbacks.iter().all(|node| suspected(*node))
+            && self.nodes_asked.iter().any(is_spare)
+    }
+
+    /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
+    pub fn silent_nodes(&self) -> Vec<NodeId> {
+        let open = self.slots.iter().filter(|slot| slot.voter != Some(slot.home));
+        let silent_of = |slot: &Slot| {
+            let asked = self
+                .nodes_asked
+                .iter()
+                .filter(|(node, home)| *home == slot.home && slot.voter != Some(*node));
+            asked.map(|(node, _)| *node).chain([slot.home]).collect::<Vec<_>>()
+        };
+        open.flat_map(silent_of).collect()
+    }
+
     /// Returns `Some` if `node` still has to store the write. It contains the home for which `node` must store a hint,
     /// if any.
     pub fn pending_write(&self, node: NodeId) -> Option<Option<NodeId>> {

@@ -1,14 +1,18 @@
 //! Compares what peers know of this node with its disk, and acts on the decisions of
 //! [`StartupCheck`](crate::membership::startup::StartupCheck).
 
+use alloc::sync::Arc;
+
 use super::Gossip;
-use crate::boundary::Event;
-use crate::cx::Cx;
+use crate::boundary::{Event, Output};
+use crate::cx::{Cx, Env};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::membership::startup::{RemainingData, StartupState, has_remaining_data};
-use crate::membership::{BootConflict, Cluster};
+use crate::membership::{BootConflict, Cluster, LoneBoots};
+use crate::replica::RescueOrder;
 use crate::ring::RingVersion;
+use crate::time::Instant;
 
 impl Gossip {
     /// Starts to yield if `theirs` shows that the disk is an old copy, or holds the rest of a damaged store.
@@ -100,6 +104,13 @@ impl Gossip {
     /// boot if that one is not known.
     pub(super) fn start_yielding(&mut self, cx: &mut Cx, seen: u64) {
         if self.startup_state() != StartupState::Yielding {
+            cx.env.lone_writes.on_old_copy();
+            // Other changes of the state must not be saved, because they could hide that the disk is old.
+            if self.saved.digest == cx.env.cluster_digest
+                && self.saved.lone_boots != cx.env.lone_writes.to_save()
+            {
+                self.save(cx);
+            }
             self.startup.start_yielding(seen);
             self.is_known_to_majority = false;
             self.send_digest_to_all(cx);
@@ -107,10 +118,36 @@ impl Gossip {
         }
     }
 
-    pub(super) fn start_over_when_safe(&mut self, cx: &mut Cx) {
-        if self.startup.decide_to_put_data_aside(cx.env, cx.time()) {
-            cx.start_over(self.startup.seen_boot);
+    /// Notes which members there are now, so that this node asks the right ones. It does not adopt the state: if it saved
+    /// the fence of its peers, its disk would pass as the latest one after a restart.
+    pub(super) fn note_state_while_yielding(&mut self, cx: &mut Cx, theirs: &Cluster, ready: bool) {
+        let known = Arc::clone(self.startup.latest_cluster(cx.env));
+        self.startup.note_state(cx.env, theirs, ready);
+        for (node, before, member) in
+            self.startup.latest_cluster(cx.env).members.changed_since(&known.members)
+        {
+            if node != cx.env.config.node && before.is_none_or(|it| it.contact.value != member.contact.value)
+            {
+                cx.out.push(Output::Contact { node, contact: member.contact.value.clone() });
+            }
         }
+    }
+
+    /// Returns the boot that peers have seen instead of this one, if the other members can do without this node's data.
+    pub fn decide_to_start_over(&mut self, cx: &Cx) -> Option<u64> {
+        self.startup.decide_to_put_data_aside(cx.env, cx.time()).then_some(self.startup.seen_boot)
+    }
+
+    /// Returns `None` if there is nothing to rescue. Nobody accepts writes from a node that has left or was removed.
+    pub fn rescue_order(&self, env: &Env, now: Instant) -> Option<RescueOrder> {
+        let LoneBoots { first: first_boot, were_heard } = env.lone_writes.boots?;
+        let cluster = Arc::clone(self.startup.latest_cluster(env));
+        let is_possible = self.startup_state() == StartupState::Yielding
+            && !cluster.is_gone(env.config.node)
+            && env.config.flaw != Some(Flaw::OldCopyDropsNewWrites);
+        let needs_hints = were_heard && cluster.fence > env.cluster.fence;
+        let receivers = self.startup.ready_members(env, now);
+        is_possible.then_some(RescueOrder { first_boot, needs_hints, cluster, receivers })
     }
 
     /// Checks whether this node has to adopt the cluster of `theirs`, although its own state says otherwise. `ready`

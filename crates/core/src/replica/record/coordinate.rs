@@ -49,8 +49,10 @@ impl Record {
         let version = Version { dot, past, request: write.request, written_at, value };
         let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
         let before = core::mem::replace(&mut self.siblings, state);
-        // A version that wins by its time takes in the pasts of the losers.
+        // A version that wins by its time takes in the pasts of the losers. An older winner is not pruned again, because the
+        // versions that it has replaced may still be on other homes.
         if let [winner] = self.siblings.versions()
+            && winner.dot == dot
             && policy != Policy::KeepSiblings
             && winner.past.entries().len() > past_entries_max
             && !before.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
@@ -132,7 +134,7 @@ impl Record {
         &mut self,
         write: &'a Write,
         mint: Actor,
-        past_entries_max: usize,
+        (past_entries_max, policy): (usize, Policy),
         flaw: Option<Flaw>,
     ) -> Cow<'a, Write> {
         if flaw == Some(Flaw::PruneNewestActor) {
@@ -146,6 +148,12 @@ impl Record {
         {
             let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
             return Cow::Owned(Write { value, ..write.clone() });
+        }
+        if flaw == Some(Flaw::WinnerForgetsLosers)
+            && policy == Policy::LastWriteWins
+            && self.siblings.latest_time() < Some(write.written_at)
+        {
+            self.siblings = Siblings::default();
         }
         if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
             self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));

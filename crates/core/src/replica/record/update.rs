@@ -124,7 +124,8 @@ impl Update {
                 policy,
                 flaw,
             } => {
-                let write = &*record.apply_planted_bugs(write, *mint, *past_entries_max as usize, *flaw);
+                let write =
+                    &*record.apply_planted_bugs(write, *mint, (*past_entries_max as usize, *policy), *flaw);
                 dot = match write.dot_in(&record.siblings, *made) {
                     None => {
                         let actors = (*mint, *continuous_since);

@@ -6,6 +6,7 @@ use cartwheel_check::{Copies, Explanations, History, Operation, Outcome, Verdict
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
+use cartwheel_core::version::Actor;
 
 use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return, name};
 use crate::simulator::workload::{Clients, WriteSet};
@@ -41,12 +42,32 @@ impl Oracle {
 
     /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        self.excuse_reaped_writes(snapshot, node, |_| true);
+    }
+
+    /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy.
+    pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let saved = snapshot.disk(node).cluster.as_ref();
+        if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
+            self.excuse_reaped_writes(snapshot, node, |actor| {
+                actor.node == node && actor.boot >= first.count
+            });
+        }
+    }
+
+    fn excuse_reaped_writes(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeId,
+        is_kept: impl Fn(Actor) -> bool,
+    ) {
         let (disk, reaped) = (snapshot.disk(node), &self.known.reaped_tombstones);
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
-            let held = snapshot.truth.of_siblings(disk.read(key));
+            let kept = disk.read(key).versions().iter().filter(|version| is_kept(version.dot.actor));
+            let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
             self.siblings
                 .revived
-                .extend(held.filter(|write| reaped.is_optional(snapshot.truth, key, *write)));
+                .extend(writes.filter(|write| reaped.is_optional(snapshot.truth, key, *write)));
         }
     }
 

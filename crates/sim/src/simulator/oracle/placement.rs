@@ -45,7 +45,8 @@ impl PlacementOracle {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
         let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
-        let is_uneven = imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster);
+        let is_uneven =
+            imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster, homes);
         let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
             .then(|| "a partition has fewer homes than N".to_string())
             .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
@@ -95,8 +96,10 @@ fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
     Some(format!("{home} is a home of a partition but is not a member"))
 }
 
-fn has_equal_shares(cluster: &Cluster) -> bool {
-    let mut shares = cluster.claimants().filter_map(|node| Some(&cluster.members.get(&node)?.share.value));
+/// The shares of `homes` count too, because one of them may have begun to leave since the ring was made.
+fn has_equal_shares(cluster: &Cluster, homes: &[NodeId]) -> bool {
+    let nodes = cluster.claimants().chain(homes.iter().copied());
+    let mut shares = nodes.filter_map(|node| Some(&cluster.members.get(&node)?.share.value));
     let first = shares.next();
     shares.all(|share| Some(share) == first)
 }

@@ -100,15 +100,20 @@ impl QuorumOracle {
         }
     }
 
-    /// Returns what a request needs that has waited for its node to serve. The node may have learnt other properties meanwhile.
-    fn needs_after_wait(
-        &mut self,
-        snapshot: &ClusterSnapshot<'_>,
-        (node, call): (NodeId, CallId),
-        key: &Key,
-    ) -> Option<(QuorumNeeds, bool)> {
-        let op = self.waiting.remove(&(node, call))?;
-        Some(needs_of(&op, &snapshot.status(node)?.effective_props_of_key(key)))
+    /// Determines what the requests need that have waited for `node` to serve. It may have learnt other properties meanwhile.
+    pub fn end_waits(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        let Some(status) = snapshot.status(node).filter(|status| status.serves()) else { return };
+        for (call, op) in self.waiting.extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |_, _| true) {
+            let needs_now = |key: &Key| needs_of(&op, &status.effective_props_of_key(key));
+            if let Some(put) = self.puts.get_mut(&call) {
+                put.needs = needs_now(&put.key).0;
+            } else if let Some(get) = self.gets.get_mut(&call) {
+                (get.needs, get.notfound_ok) = needs_now(&get.key);
+            }
+        }
     }
 
     pub fn on_forward(&mut self, node: NodeId, op: OpId, put: PendingPut) {
@@ -140,11 +145,9 @@ impl QuorumOracle {
         node: NodeId,
         call: CallId,
     ) -> Option<PendingPut> {
+        self.waiting.remove(&(node, call));
         let mut put = self.puts.remove(&(node, call))?;
-        let needs = self
-            .needs_after_wait(snapshot, (node, call), &put.key)
-            .map_or(put.needs, |(needs, _)| needs.relaxed_for(put.needs.n));
-        put.needs = needs.relaxed_for(snapshot.replicas(node, &put.key));
+        put.needs = put.needs.relaxed_for(snapshot.replicas(node, &put.key));
         Some(put)
     }
 
@@ -215,9 +218,6 @@ impl QuorumOracle {
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
-        if let Some((needs, notfound_ok)) = self.needs_after_wait(snapshot, (node, call), &get.key) {
-            (get.needs, get.notfound_ok) = (needs.relaxed_for(get.needs.n), notfound_ok);
-        }
         let Some(answer) = answer else { return };
         get.needs = get.needs.relaxed_for(snapshot.replicas(node, &get.key));
         let homes = snapshot.first_homes(&get.key, get.needs.n);

@@ -39,7 +39,9 @@ impl Oracle {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
-                let states = (siblings, &change.siblings);
+                // An old copy holds deleted versions until its node finds out. They must not get anywhere else.
+                let is_old = self.outdated_disks.contains(&name(node));
+                let states = (siblings, if is_old { siblings } else { &change.siblings });
                 let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
                 let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
                 reaped.on_merge(snapshot, name(node), key, states, may_return, findings);

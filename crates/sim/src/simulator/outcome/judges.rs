@@ -85,6 +85,10 @@ impl Simulator<'_> {
                 Some(
                     ClientError::SiblingsTooLarge { .. } | ClientError::Refused(Refusal::TooLarge { .. }),
                 ) => Some(Exemption::SizeLimit),
+                // A node does not call it a refusal if an earlier attempt may have been done.
+                Some(ClientError::Timeout { got: 0, .. }) if call.has_met_size_limit => {
+                    Some(Exemption::SizeLimit)
+                }
                 Some(ClientError::Overloaded { .. }) => Some(Exemption::Overloaded),
                 _ => None,
             },

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -79,7 +80,11 @@ pub fn fuzz(
     let work = || {
         while !stop.load(Ordering::Relaxed) {
             let Some(seed) = next.lock().expect("no thread panics while it takes one").next() else { return };
-            let report = crate::run(&scenario(seed), seed);
+            let run = panic::catch_unwind(AssertUnwindSafe(|| crate::run(&scenario(seed), seed)));
+            let report = run.unwrap_or_else(|_| {
+                stop.store(true, Ordering::Relaxed);
+                panic!("the run of seed {seed} panicked");
+            });
             let continues = progress(&report);
             if !continues || (!report.expectations_hold && on_failure == FailurePolicy::Stop) {
                 stop.store(true, Ordering::Relaxed);

@@ -153,6 +153,9 @@ impl Search<'_> {
     /// Tries `candidate` with at least `seeds_min` seeds. If there is an `effort`, the function tries more seeds within
     /// its limits. If a run fails in the same way, `candidate` becomes the best scenario, and this returns true.
     fn try_seeds(&mut self, candidate: &Scenario, seeds_min: u64, effort: Option<u32>) -> bool {
+        let mut candidate = candidate.clone();
+        candidate.forget_removed_visits();
+        let candidate = &candidate;
         let is_allowed = !self.is_within_budget || Budget::new(&candidate.cluster).covers(candidate);
         if *candidate == self.best || candidate.check().is_err() || !is_allowed {
             return false;

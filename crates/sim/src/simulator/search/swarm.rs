@@ -3,6 +3,7 @@
 
 mod bucket_replicas;
 mod listings;
+mod old_copies;
 mod one_value;
 mod properties;
 mod requests;
@@ -24,6 +25,11 @@ const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::M
 ///
 /// New options are drawn after all older ones, so that these stay the same for each seed.
 pub fn scenario(seed: u64) -> Scenario {
+    draw(seed, None)
+}
+
+/// If `data_type` is given, it is the workload.
+fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     let mut stream = Streams::new(seed).stream(Component::Swarm);
     let stream = &mut stream;
     let mut scenario = without_faults(stream);
@@ -66,8 +72,8 @@ pub fn scenario(seed: u64) -> Scenario {
     scenario.cluster.background_pause_factor = pick(stream, &[0, 0, 3]);
     draw_stops_and_stalls(stream, scenario.nemesis.get_or_insert_default());
     draw_store(stream, &mut scenario.disk);
-    let of = pick(stream, &DATA_TYPES);
-    if stream.below(8) == 0 {
+    let drawn = Some(pick(stream, &DATA_TYPES)).filter(|_| stream.below(8) == 0);
+    if let Some(of) = data_type.or(drawn) {
         use_data_types(&mut scenario, of);
     }
     properties::draw(stream, &mut scenario);
@@ -170,20 +176,14 @@ fn switch_off(drawn: u64, cluster: &mut ClusterSpec) {
 /// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
 /// buckets with a single value.
 pub fn data_types(seed: u64) -> Scenario {
-    let mut scenario = scenario(seed);
-    scenario.name = "data-types-swarm".into();
-    use_data_types(&mut scenario, DATA_TYPES[(seed % 3) as usize]);
-    scenario
+    Scenario { name: "data-types-swarm".into(), ..draw(seed, Some(DATA_TYPES[(seed % 3) as usize])) }
 }
 
 fn use_data_types(scenario: &mut Scenario, of: TypeSpec) {
     scenario.cluster.last_write_wins = false;
     scenario.expect.lost_writes_max = None;
     // The keys of data types are in buckets of other types, which these faults do not change.
-    let sets_props = |fault: &Fault| {
-        matches!(fault, Fault::SetBucketProps { .. } | Fault::SetQuorums { .. } | Fault::ResetProps { .. })
-    };
-    scenario.fault.retain(|fault| !sets_props(fault));
+    scenario.fault.retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
     scenario.workload = WorkloadSpec {
         kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
         delete: Probability::default(),

@@ -9,7 +9,7 @@ use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 
 use super::arrivals::Arrivals;
-use crate::scenario::{CrashSpec, Span, VisitSpec};
+use crate::scenario::{CrashSpec, Span, UnusualVisit, VisitSpec};
 use crate::simulator::streams::Stream;
 
 /// One attempt of a request. A retry has the same `request` id.
@@ -51,6 +51,8 @@ pub struct Client {
     pub script: VecDeque<VisitSpec>,
     /// The current visit: as the scenario lists it, or as far as it has been drawn.
     pub plan: Option<VisitSpec>,
+    /// What is unusual about the current visit.
+    pub unusual: UnusualVisit,
     /// The latest state that the client has seen of each key, for workloads that update without reading first.
     pub memory: BTreeMap<usize, KeyView>,
     /// An earlier read of each key with its time, for writes with a stale or a foreign context.

@@ -15,7 +15,9 @@ use super::keyspace::Keyspace;
 use super::log::RequestLog;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
-use crate::scenario::{ContextSpec, Counter, KindSpec, RequestSpec, VisitAction, VisitSpec, WorkloadSpec};
+use crate::scenario::{
+    Counter, KindSpec, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
+};
 use crate::simulator::streams::{Component, Streams};
 use crate::views::report::Requests;
 
@@ -32,6 +34,8 @@ pub struct Clients {
     /// The scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
+    /// The unusual visits that the scenario lists or that have ended, by their time and client.
+    pub(super) unusual_visits: BTreeMap<(Span, u32), UnusualVisit>,
     pub(super) truth: Truth,
     /// The puts that clients made without reading the key in the same visit, each with the time at which it began.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
@@ -68,11 +72,18 @@ impl Clients {
             pending: None,
             script: script_of(client + 1),
             plan: None,
+            unusual: UnusualVisit::default(),
             memory: BTreeMap::new(),
             earlier_reads: BTreeMap::new(),
         };
         Self {
             log: RequestLog::new(&spec.kind, &keyspace),
+            unusual_visits: spec
+                .requests
+                .listed
+                .iter()
+                .map(|visit| ((visit.at, visit.client), *visit))
+                .collect(),
             keyspace,
             clients: (0..spec.clients).map(client).collect(),
             spec: spec.clone(),
@@ -194,7 +205,7 @@ impl Clients {
         };
         let VisitSpec { cart, does, reads, .. } = plan;
         let key = cart as usize;
-        self.clients[client].plan = Some(plan);
+        self.begin_visit(client, plan);
         let action = match does {
             VisitAction::AddBlindly => {
                 self.count(Counter::BlindPuts);
@@ -227,7 +238,7 @@ impl Clients {
     }
 
     fn end_visit(&mut self, client: usize, now_ns: u64) -> NextStep {
-        self.finished_visits.extend(self.clients[client].plan.take());
+        self.record_finished_visit(client);
         self.think(client, now_ns)
     }
 
@@ -256,7 +267,9 @@ impl Clients {
         action: Action,
         request: RequestSpec,
     ) -> OutgoingRequest {
-        let RequestSpec { node, strict, primary, crash, timeout, reuse_id } = request;
+        let RequestSpec { node, strict, primary, crash } = request;
+        let UnusualVisit { read_timeout, write_timeout, reuse_id, .. } = self.clients[client].unusual;
+        let timeout = if matches!(action, Action::Reading { .. }) { read_timeout } else { write_timeout };
         let request = self.next_request(client);
         let mut sent_id = request;
         let state = &mut self.clients[client];
@@ -435,10 +448,6 @@ impl Clients {
             request.node = node as u32 + 1;
         }
         NextStep::Ask(self.start_request(client, key, (now_ns, now_ns), action, request))
-    }
-
-    fn is_blind_delete(&self, client: usize) -> bool {
-        self.clients[client].plan.as_ref().is_some_and(|plan| plan.context == ContextSpec::None)
     }
 
     /// Retries the request at the next node, or gives up.

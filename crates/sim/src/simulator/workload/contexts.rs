@@ -16,15 +16,15 @@ impl Clients {
         read: (&Answer, u64),
     ) -> Option<(Answer, u64)> {
         let (state, mix) = (&mut self.clients[client], &self.spec.requests);
-        let plan = state.plan.as_mut()?;
-        if !self.scripted && plan.context == ContextSpec::Read {
+        let visit = &mut state.unusual;
+        if !self.scripted && visit.context == ContextSpec::Read {
             if happens(&mut state.stream, mix.stale_context) {
-                plan.context = ContextSpec::Stale;
+                visit.context = ContextSpec::Stale;
             } else if happens(&mut state.stream, mix.foreign_context) {
-                plan.context = ContextSpec::Foreign;
+                visit.context = ContextSpec::Foreign;
             }
         }
-        let other = match plan.context {
+        let other = match visit.context {
             ContextSpec::Read | ContextSpec::None => None,
             ContextSpec::Stale => state.earlier_reads.remove(&key),
             // Contexts only pass to keys with higher numbers. If one came back to its own key inside another context, it

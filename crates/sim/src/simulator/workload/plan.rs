@@ -2,7 +2,9 @@
 
 use super::clients::Clients;
 use super::contexts::happens;
-use crate::scenario::{ContextSpec, CrashSpec, Latency, RequestSpec, Span, VisitAction, VisitSpec};
+use crate::scenario::{
+    ContextSpec, CrashSpec, Latency, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec,
+};
 
 /// The time between a request and the crash of its client, if the client crashes.
 const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
@@ -13,8 +15,8 @@ impl Clients {
         let stream = &mut self.clients[client].stream;
         let mut key = self.keyspace.choose(stream);
         if happens(stream, self.spec.requests.blind_delete) {
-            let delete = plain_visit(client, now_ns, key as u32, VisitAction::Delete);
-            return VisitSpec { context: ContextSpec::None, ..delete };
+            self.clients[client].unusual.context = ContextSpec::None;
+            return plain_visit(client, now_ns, key as u32, VisitAction::Delete);
         }
         let intent = self.spec.kind.intent(self.spec.delete, stream);
         if intent.inserts {
@@ -33,8 +35,9 @@ impl Clients {
 
     /// Returns what the visit of `client` does: what the scenario lists, or else `drawn`.
     pub(super) fn choose_action(&mut self, client: usize, drawn: VisitAction) -> VisitAction {
+        let is_blind_delete = self.is_blind_delete(client);
         let Some(plan) = &mut self.clients[client].plan else { return drawn };
-        if !self.scripted && plan.does.reads_first() && plan.context != ContextSpec::None {
+        if !self.scripted && plan.does.reads_first() && !is_blind_delete {
             plan.does = drawn;
         }
         plan.does
@@ -70,8 +73,13 @@ impl Clients {
         });
         let mix = &self.spec.requests;
         let timeout = mix.timeout.as_ref().map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
-        let reuse_id = !is_read && happens(&mut state.stream, mix.reuse_id);
-        let drawn = RequestSpec { node, strict, primary, crash, timeout, reuse_id };
+        if is_read {
+            state.unusual.read_timeout = timeout;
+        } else {
+            state.unusual.write_timeout = timeout;
+            state.unusual.reuse_id = happens(&mut state.stream, mix.reuse_id);
+        }
+        let drawn = RequestSpec { node, strict, primary, crash };
         if let Some(plan) = plan {
             *(if is_read { &mut plan.read } else { &mut plan.write }) = Some(drawn);
         }
@@ -85,19 +93,37 @@ impl Clients {
         visits.sort_by_key(|visit| (visit.at, visit.client));
         visits
     }
+
+    /// Returns what was unusual about [these visits](Self::visits).
+    pub(crate) fn unusual_visits(&self) -> Vec<UnusualVisit> {
+        let under_way =
+            self.clients.iter().filter(|client| client.plan.is_some()).map(|client| &client.unusual);
+        self.unusual_visits.values().chain(under_way).filter(|visit| !visit.is_usual()).copied().collect()
+    }
+
+    pub(super) fn begin_visit(&mut self, client: usize, visit: VisitSpec) {
+        let state = &mut self.clients[client];
+        let listed = self.unusual_visits.remove(&(visit.at, visit.client));
+        state.unusual =
+            listed.unwrap_or(UnusualVisit { context: state.unusual.context, ..UnusualVisit::of(&visit) });
+        state.plan = Some(visit);
+    }
+
+    pub(super) fn record_finished_visit(&mut self, client: usize) {
+        let state = &mut self.clients[client];
+        self.finished_visits.extend(state.plan.take());
+        let unusual = std::mem::take(&mut state.unusual);
+        if !unusual.is_usual() {
+            self.unusual_visits.insert((unusual.at, unusual.client), unusual);
+        }
+    }
+
+    pub(super) fn is_blind_delete(&self, client: usize) -> bool {
+        self.clients[client].unusual.context == ContextSpec::None
+    }
 }
 
 fn plain_visit(client: usize, now_ns: u64, key: u32, does: VisitAction) -> VisitSpec {
     let (at, client) = (Span::from_ns(now_ns), client as u32 + 1);
-    VisitSpec {
-        at,
-        client,
-        cart: key,
-        does,
-        item: 0,
-        reads: 1,
-        context: ContextSpec::Read,
-        read: None,
-        write: None,
-    }
+    VisitSpec { at, client, cart: key, does, item: 0, reads: 1, read: None, write: None }
 }

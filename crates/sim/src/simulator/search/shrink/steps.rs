@@ -8,8 +8,8 @@ use super::ddmin::remove_parts;
 use super::{Search, Size};
 use crate::latency::Latency;
 use crate::scenario::{
-    ClockSpec, ClusterSpec, DiskSpec, Fault, KindSpec, NetworkSpec, Probability, RequestSpec, Scenario, Span,
-    VisitAction, VisitSpec,
+    ClockSpec, ClusterSpec, DiskSpec, Fault, KindSpec, NetworkSpec, Probability, RequestMix, RequestSpec,
+    Scenario, Span, VisitAction, VisitSpec,
 };
 use crate::streams::Streams;
 use crate::workload::Keyspace;
@@ -459,6 +459,7 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     let mut candidate = scenario.clone();
     candidate.duration = move_to(candidate.duration);
     candidate.visit.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
+    candidate.workload.requests.listed.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
     for fault in &mut candidate.fault {
         *fault = fault.clone().struck_at(move_to(fault.at()));
     }
@@ -474,6 +475,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     candidate.workload.clients = named.len().max(1) as u32;
     let place = |client: u32| named.partition_point(|other| *other < client) as u32 + 1;
     candidate.visit.iter_mut().for_each(|visit| visit.client = place(visit.client));
+    candidate.workload.requests.listed.iter_mut().for_each(|visit| visit.client = place(visit.client));
     let wiped = candidate.all_faults().flat_map(|fault| match fault {
         Fault::WipeKey { carts, .. } | Fault::CorruptRecord { carts, .. } => carts.clone(),
         _ => Vec::new(),
@@ -487,7 +489,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 
 fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
-    let settings: [&dyn Fn(&mut Scenario); 20] = [
+    let settings: [&dyn Fn(&mut Scenario); 21] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
@@ -497,6 +499,7 @@ fn reset_settings(search: &mut Search<'_>) {
         &|scenario| (scenario.cluster.zones, scenario.cluster.weights) = (0, Vec::new()),
         &|scenario| scenario.rest = Span::default(),
         &|scenario| scenario.listing = None,
+        &|scenario| scenario.workload.requests = RequestMix::default(),
         &|scenario| {
             let ClusterSpec { anti_entropy, read_repair, hints, .. } = usual;
             scenario.cluster = ClusterSpec { anti_entropy, read_repair, hints, ..scenario.cluster.clone() };

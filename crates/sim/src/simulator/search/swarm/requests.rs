@@ -20,6 +20,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         stale_context: tenths(pick(stream, &[0, 0, 0, 1, 3])),
         foreign_context: tenths(pick(stream, &[0, 0, 0, 0, 1])),
         blind_delete: tenths(pick(stream, &[0, 0, 0, 1]) * u64::from(has_plain_values)),
+        listed: Vec::new(),
     };
     // With this interval, clients list only at the end, where a judge compares the listings with gets.
     if stream.below(2) == 0 {

@@ -2,7 +2,7 @@
 
 use cartwheel_core::Quorum;
 
-use super::{pick, settle, tenths};
+use super::{old_copies, pick, settle, tenths};
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, Fault, KindSpec, Latency, NemesisSpec, NetworkSpec, PopularitySpec,
     Probability, QuorumSpec, Scenario, Span,
@@ -16,13 +16,15 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         56..72 => draw_rollback(stream, scenario),
         72..76 => draw_many_nodes(stream, scenario),
         76..78 => draw_many_keys(stream, scenario),
+        78..86 => old_copies::draw_lone_writes(stream, scenario),
+        86..92 => old_copies::draw_second_loss(stream, scenario),
         _ => {}
     }
     if stream.below(5) == 0 {
         scenario.cluster.zones = pick(stream, &[0, 2, 3, 4]);
         scenario.cluster.weights = (0..stream.below(4)).map(|_| stream.between(1, 4) as u16).collect();
-        scenario.nemesis.get_or_insert_default().reshare =
-            u32::from(!has_rollback(scenario)) * pick(stream, &[0, 2]);
+        let reshare = u32::from(!has_rollback(scenario)) * pick(stream, &[0, 2]);
+        scenario.nemesis.iter_mut().for_each(|nemesis| nemesis.reshare = reshare);
     }
 }
 
@@ -31,13 +33,13 @@ fn has_rollback(scenario: &Scenario) -> bool {
 }
 
 /// Lets the cluster have `nodes` founders, and drops the listed faults of others.
-fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
+pub(super) fn resize(scenario: &mut Scenario, nodes: u32, partitions: u32) {
     scenario.fault.retain_mut(|fault| fault.retain_nodes(|node| (node <= nodes).then_some(node)));
     (scenario.cluster.nodes, scenario.cluster.partitions) = (nodes, partitions);
 }
 
 /// Lets ring changes and recoveries take a second or two, so that a run has time for several.
-fn hurry(cluster: &mut ClusterSpec) {
+pub(super) fn hurry(cluster: &mut ClusterSpec) {
     cluster.gossip_interval = cluster.gossip_interval.min(Span::from_ms(200));
     cluster.hint_interval = cluster.hint_interval.min(Span::from_ms(200));
 }
@@ -72,6 +74,7 @@ fn draw_losses_in_a_row(stream: &mut Stream, scenario: &mut Scenario) {
         power_cut: weight(),
         crash: weight(),
         late_link: weight(),
+        replace: weight(),
         losses_after_healing: true,
         every: Span::from_ms(stream.between(500, 1_500)),
         lasts: Span::from_ms(stream.between(50, 500)),
@@ -93,6 +96,11 @@ fn draw_rollback(stream: &mut Stream, scenario: &mut Scenario) {
         let back = Span::from_ns(at.ns() - copied_at.ns());
         scenario.fault.push(Fault::RestoreCluster { at, lasts, back, empty: Vec::new() });
     }
+    keep_harmless_faults(scenario);
+}
+
+/// Leaves the nemesis only faults that change no member and lose no data.
+pub(super) fn keep_harmless_faults(scenario: &mut Scenario) {
     let NemesisSpec { every, lasts, crash, kill, restart, pause, partition, late_link, drop_acks, .. } =
         scenario.nemesis.unwrap_or_default();
     let crash = crash.max(1);

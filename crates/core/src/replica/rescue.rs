@@ -1,0 +1,169 @@
+//! Rescues the writes that a node has coordinated on an old copy of its disk, before it puts that copy aside.
+//!
+//! A node can serve for a while before it learns that its disk is old. With `w = 1`, it then has the only copy of writes
+//! that it has acknowledged. It finds them by their dots, and sends them to the homes of their keys. It sends nothing
+//! else, because the other versions may have been deleted and reaped since the copy was made.
+//!
+//! A rescue changes nothing on the disk. After a crash, the next boot does it again.
+
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::cx::Cx;
+use crate::id::{NodeId, OpId, StoreId};
+use crate::key::Key;
+use crate::membership::Cluster;
+use crate::message::{Message, ReplicaMessage};
+use crate::peer_requests::Requester;
+use crate::pending_storage::Waiter;
+use crate::replica::transfer_time;
+use crate::ring::Partition;
+use crate::storage::{Page, StorageError, StorageOp};
+use crate::time::Instant;
+use crate::version::{Dot, Siblings, Version};
+
+/// Says which writes to rescue, and where to.
+#[derive(Debug)]
+pub(crate) struct RescueOrder {
+    /// The writes of this boot of the store and of all later ones are newer than the copy.
+    pub first_boot: u64,
+    /// This is true if other nodes may have got some of these writes, and deleted and reaped them. Only the records with
+    /// hints are sent then.
+    pub needs_hints: bool,
+    /// The cluster's state as the peers know it.
+    pub cluster: Arc<Cluster>,
+    /// The members that take part and answer.
+    pub receivers: Vec<NodeId>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Rescue {
+    /// The number of updates that the store had been given when the pass began. Another update requires a new pass.
+    updates: Option<u64>,
+    /// The parts of the store that remain, beginning with the last one.
+    parts: Vec<Part>,
+    /// The next page of that part starts after this key.
+    after: Option<Key>,
+    step: Step,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Part {
+    /// The records without hints.
+    Partition(Partition),
+    Hints(NodeId),
+}
+
+#[derive(Debug, Default)]
+enum Step {
+    #[default]
+    Idle,
+    Scanning,
+    /// Each record needs the acknowledgement of one receiver.
+    Sending {
+        unacknowledged: BTreeSet<OpId>,
+        next: Option<Key>,
+        expires_at: Instant,
+    },
+}
+
+impl Rescue {
+    /// Takes the next step, if one is due, and returns whether other nodes hold all writes. The store must have no updates to
+    /// work on.
+    pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
+        match &self.step {
+            Step::Scanning => return false,
+            Step::Sending { expires_at, .. } if cx.time() < *expires_at => return false,
+            Step::Sending { .. } | Step::Idle => cx.env.peer_requests.end_all(Requester::Rescue),
+        }
+        let updates = cx.env.pending_storage.updates_issued();
+        if self.updates.replace(updates) != Some(updates) {
+            let partitions = (0..order.cluster.ring.partitions()).map(Partition).map(Part::Partition);
+            let hints = cx.env.hint_totals.totals().into_iter().map(|(home, _)| Part::Hints(home));
+            (self.parts, self.after) = (partitions.chain(hints).collect(), None);
+        }
+        let (after, limit) = (self.after.clone(), cx.env.config.handoff_batch_max);
+        let scan = match self.parts.last().copied() {
+            Some(Part::Hints(home)) => StorageOp::ScanHints { home, after, limit },
+            Some(Part::Partition(partition)) if !order.needs_hints => {
+                StorageOp::ScanPartition { partition, after, limit }
+            }
+            Some(Part::Partition(_)) | None => return true,
+        };
+        cx.storage(scan, Waiter::RescueScan);
+        self.step = Step::Scanning;
+        false
+    }
+
+    /// Sends the new writes of a page, and returns whether the next step is due. `order` is `None` if the node keeps its data
+    /// after all.
+    pub fn on_page(
+        &mut self,
+        cx: &mut Cx,
+        order: Option<&RescueOrder>,
+        result: Result<Page, StorageError>,
+    ) -> bool {
+        self.step = Step::Idle;
+        let (Some(order), Ok(Page { records, next })) = (order, result) else { return false };
+        let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
+        for (key, siblings) in records {
+            let siblings = new_versions(&siblings, cx.env.boot.store, order.first_boot);
+            if siblings.is_empty() {
+                continue;
+            }
+            bytes += siblings.value_bytes();
+            let (op, fence) = (cx.next_request(Requester::Rescue), order.cluster.fence);
+            for to in order.receivers_of(&key) {
+                let (key, siblings) = (key.clone(), siblings.clone());
+                cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed: None, fence }));
+            }
+            unacknowledged.insert(op);
+        }
+        let expires_at = cx.time() + cx.env.config.request_timeout + transfer_time(bytes);
+        self.step = Step::Sending { unacknowledged, next, expires_at };
+        self.finish_page_if_done()
+    }
+
+    /// Returns whether the next step is due.
+    pub fn on_acknowledged(&mut self, cx: &mut Cx, op: OpId) -> bool {
+        cx.env.peer_requests.end(op);
+        let Step::Sending { unacknowledged, .. } = &mut self.step else { return false };
+        unacknowledged.remove(&op);
+        self.finish_page_if_done()
+    }
+
+    fn finish_page_if_done(&mut self) -> bool {
+        let Step::Sending { unacknowledged, next, .. } = &mut self.step else { return false };
+        if !unacknowledged.is_empty() {
+            return false;
+        }
+        self.after = next.take();
+        if self.after.is_none() {
+            self.parts.pop();
+        }
+        self.step = Step::Idle;
+        true
+    }
+}
+
+impl RescueOrder {
+    /// Returns the homes of `key` that answer, or else any one receiver. That one hands the record over to the homes.
+    fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
+        let mut homes = self.cluster.ring.placement(key.token(), self.cluster.n).homes();
+        homes.retain(|home| self.receivers.contains(home));
+        if homes.is_empty() { self.receivers.iter().take(1).copied().collect() } else { homes }
+    }
+}
+
+/// Returns the versions that `store` has created since `first_boot`. If another node has written on top of one, the function
+/// returns all versions, because a state must stay closed. That node has then got the whole state anyway.
+fn new_versions(siblings: &Siblings, store: StoreId, first_boot: u64) -> Siblings {
+    let is_new = |dot: &Dot| dot.actor.store == store && dot.actor.boot >= first_boot;
+    let (new, others): (Vec<&Version>, Vec<&Version>) =
+        siblings.versions().iter().partition(|version| is_new(&version.dot));
+    if !new.is_empty() && others.iter().any(|version| version.past.entries().iter().any(is_new)) {
+        return siblings.clone();
+    }
+    Siblings::from_versions(new.into_iter().cloned().collect())
+}
