@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::cluster::{Cluster, wait_until};
+use crate::cluster::{Cluster, Node, wait_until};
 use crate::http::{delete, get, put};
 
 const DELETED: &str = "/buckets/carts/keys/deleted";
@@ -49,4 +49,29 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
     own.sort_unstable();
     assert_eq!(own, ["eggs", "milk"]);
     assert!(cluster.nodes[2].log().contains("lacks writes that, according to its peers, it had at start 2"));
+}
+
+#[test]
+fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_aside() {
+    let mut cluster = Cluster::of_three();
+    assert!(cluster.nodes[2].terminate().success());
+    cluster.nodes[2].copy_data();
+    cluster.nodes[2].start();
+    let put_status =
+        |cluster: &Cluster, path: &str| put(cluster.http(2), path, None, "milk").expect("answered").status;
+    assert_eq!(put_status(&cluster, &format!("{DELETED}?w=all")), 204);
+    let current = get(cluster.http(2), DELETED).expect("answered");
+    assert_eq!(delete(cluster.http(2), DELETED, current.vclock()).expect("answered").status, 204);
+    wait_until("the tombstone is reaped by all", || {
+        cluster.nodes.iter().all(|node| node.status()["reaped"] == 1)
+    });
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[2].restore_copy();
+    cluster.nodes[2].start();
+    assert_eq!(put_status(&cluster, &format!("{KEPT}?w=1")), 204);
+    cluster.nodes[2].kill();
+    cluster.nodes.iter_mut().for_each(Node::spawn);
+    wait_until("n3 has put the copy aside", || cluster.nodes[2].has_set_data_aside());
+    assert_eq!(get(cluster.http(0), KEPT).expect("answered").values(), ["milk"]);
 }
