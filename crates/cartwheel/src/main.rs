@@ -1,4 +1,5 @@
 mod admin;
+mod backup;
 mod bench;
 mod cert;
 mod cluster;
@@ -62,10 +63,13 @@ enum Command {
     /// Check and print configuration files of nodes.
     #[command(subcommand)]
     Config(config::Command),
+    /// Check backups. `cartwheel cluster backup` makes them.
+    #[command(subcommand)]
+    Backup(backup::Command),
     /// Restore the data of a node from a backup.
     ///
     /// The command copies a backup (from `cartwheel cluster backup`) into the data directory of a node. The node must
-    /// not run, and must not have any data.
+    /// not run, and must not have any data. A backup with missing or damaged files is refused.
     ///
     /// To restore one node of a running cluster, do not use a backup: start the node with an empty disk, and it fetches its data from the
     /// other nodes. To restore a whole cluster, restore every node before you start any of them.
@@ -115,6 +119,7 @@ fn main() -> ExitCode {
         Command::Cert(command) => cert::run(command),
         Command::Security(security::Command::Hash) => security::hash(),
         Command::Config(command) => config::run(&command),
+        Command::Backup(command) => backup::run(&command),
         Command::Restore(args) => restore::run(&args),
         Command::Sim(command) => sim::run(command),
         Command::Real(args) => real::run(&args),

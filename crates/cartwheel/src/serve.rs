@@ -8,6 +8,7 @@ use cartwheel_node::degraded::{self, Retries};
 use cartwheel_node::{LogFormat, RunError, Settings, StartError};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::runtime::Builder;
+use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::EnvFilter;
 
 use crate::output::{CommandResult, report_bad_input};
@@ -30,7 +31,7 @@ pub struct Args {
 
 pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
     let settings = Settings::load_with(&config, environment())?;
-    start_log(settings.file.log);
+    let _log = start_log(settings.file.log);
     raise_file_limit(settings.file.connections_max);
     let mut runtime = Builder::new_multi_thread();
     if std::env::var_os(NETWORK_THREADS).is_none() {
@@ -175,16 +176,20 @@ fn stop(with_input: bool) -> std::io::Result<impl Future<Output = ()>> {
     })
 }
 
-/// The log goes to standard error. `RUST_LOG` overrides the default filter.
-fn start_log(format: LogFormat) {
-    let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info"));
+/// The log goes to standard error. `RUST_LOG` overrides the default filter. A thread of its own writes the lines, so that a
+/// reader that stalls cannot stop the node. The remaining lines are written when the result is dropped.
+fn start_log(format: LogFormat) -> WorkerGuard {
+    const WAITING_LINES_MAX: usize = 10_000;
+    let filter =
+        EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info,lsm_tree=warn,sfa=warn"));
+    let writer = NonBlockingBuilder::default().buffered_lines_limit(WAITING_LINES_MAX).thread_name("log");
+    let (writer, guard) = writer.finish(std::io::stderr());
     // A line that cannot be written, for example because the disk is full, is lost. Reporting the error on standard error too would panic.
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .log_internal_errors(false);
+    let log =
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer).log_internal_errors(false);
     match format {
         LogFormat::Text => log.with_ansi(std::io::IsTerminal::is_terminal(&std::io::stderr())).init(),
         LogFormat::Json => log.json().init(),
     }
+    guard
 }

@@ -198,7 +198,7 @@ impl ClientApi {
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.
     pub async fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
-        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer)).await
+        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer)).await?
     }
 
     pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<AdminAnswer, AdminError> {

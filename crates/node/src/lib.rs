@@ -55,7 +55,7 @@ mod types;
 mod web_origin;
 mod write_timeout;
 
-pub use cartwheel_store::create_private_directory;
+pub use cartwheel_store::{VerifiedBackup, create_private_directory};
 pub use cluster::{
     AdminAnswer, AdminError, BalanceReport, ChangeKind, ChangeReport, ClusterReport, CommitRequest,
     MemberReport, MoveReport, PlanReport, RingReport, TransferReport,
@@ -73,7 +73,7 @@ pub use rejections::RejectionReport;
 pub use report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
-pub use restore::{RestoreTarget, restore};
+pub use restore::{RestoreTarget, restore, verify_backup};
 pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport,
     hash_password,

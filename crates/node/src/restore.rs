@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
-use cartwheel_store::{Identity, Store};
+use cartwheel_store::{Identity, Store, VerifiedBackup};
 
 use crate::config::Settings;
 
@@ -38,6 +38,11 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
     };
     let identity = Identity { cluster: file.cluster.clone(), node: file.node.clone() };
     Store::restore(backup, &file.data, &identity, change).map_err(|error| error.to_string())
+}
+
+/// Reads all of `backup`. `progress` gets the number of records so far. An error says what is missing or damaged.
+pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, String> {
+    Store::verify(backup, progress).map_err(|error| error.to_string())
 }
 
 fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarget) -> Result<(), String> {

@@ -21,7 +21,7 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::StoreHandle;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::cluster::ClusterReport;
+use crate::cluster::{AdminError, ClusterReport};
 use crate::contact::Addresses;
 use crate::counters::CounterHistory;
 use crate::events::EventLog;
@@ -73,7 +73,7 @@ pub(crate) enum NodeRequest {
     Admin(OperatorOp, AdminSender),
     PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
     /// The response is `None` if clients cannot use the type.
-    Props(Owner, oneshot::Sender<Option<OwnerProps>>),
+    Props(Owner, oneshot::Sender<Result<Option<OwnerProps>, AdminError>>),
     Metadata(oneshot::Sender<Metadata>),
     Types(oneshot::Sender<Vec<TypeReport>>),
     List(ListingRequest),

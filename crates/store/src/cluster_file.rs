@@ -56,6 +56,14 @@ pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
 }
 
 /// The new state is durable when this returns.
+/// Returns whether the file exists. Unlike [`read`], this fails if it is damaged.
+pub fn check(dir: &Path) -> Result<bool, OpenError> {
+    match (read(dir)?, path(dir).exists()) {
+        (None, true) => Err(OpenError::Damaged { path: path(dir), reason: "it fails its checksum".into() }),
+        (_, exists) => Ok(exists),
+    }
+}
+
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();

@@ -9,6 +9,7 @@
 
 mod background;
 mod batch;
+mod damaged_tables;
 mod error;
 mod files;
 pub mod format_1;
@@ -28,12 +29,13 @@ use lsm_tree::{AbstractTree, Slice, Tree};
 
 use self::background::{BackgroundThreads, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
+pub use self::damaged_tables::Gaps;
 pub use self::error::EngineError;
 use self::files::Directory;
 use self::memory::{ActiveSnapshots, Generation};
 use self::pacing::Slack;
 use self::snapshot::View;
-pub use self::snapshot::{Entries, Snapshot};
+pub use self::snapshot::{Entries, Snapshot, end_of_prefix};
 pub use self::tables::KeyRange;
 use self::tables::{TableSpan, Tables, add_tables, check_tables};
 use crate::disk_space::{AllowedUpdates, DiskSpace};
@@ -157,19 +159,31 @@ impl Database {
     }
 
     /// Returns everything that can be read from a database that is damaged or cannot be opened, and a report of the
-    /// damage in its journal. It changes nothing on the disk.
-    pub fn open_damaged(path: &Path) -> Result<(Snapshot, DamageReport), EngineError> {
+    /// damage in its journal. `gaps` counts the damage in the tables of records while they are read.
+    pub fn open_damaged(path: &Path, gaps: &Gaps) -> Result<(Snapshot, DamageReport), EngineError> {
         let files = tables::Caches::default();
         let tables = KEYSPACES.map(|keyspace| {
-            let path = path.join(keyspace.name());
-            let tree = files
-                .open(&path)
-                .inspect_err(|error| tracing::error!(%error, "a list of tables is unusable"));
-            Arc::new(tree.map_or_else(|_| Tables::open_damaged(&path), |tree| Tables::of(&tree)))
+            let gaps = if keyspace == Keyspace::Records { gaps.clone() } else { Gaps::default() };
+            let tables = damaged_tables::open(&files, &path.join(keyspace.name()), &gaps);
+            Arc::new(Tables::of_damaged(tables, gaps))
         });
         let (recent, _, found) = read_journal(path, [0; KEYSPACES.len()])?;
         let view = View { generations: vec![Arc::new(recent)], tables };
         Ok((Snapshot::of(&view, &Arc::default()), found))
+    }
+
+    /// Returns the content of a database if all its files have the right checksums. Nothing is written to its journal.
+    pub fn open_checked(path: &Path) -> Result<Snapshot, EngineError> {
+        let files = tables::Caches::default();
+        let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
+        trees.iter().try_for_each(check_tables)?;
+        let in_tables = trees.each_ref().map(|tree| tree.get_highest_persisted_seqno().unwrap_or(0));
+        let (recent, _, found) = read_journal(path, in_tables)?;
+        if found.is_loss() {
+            return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
+        }
+        let tables = trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
+        Ok(Snapshot::of(&View { generations: vec![Arc::new(recent)], tables }, &Arc::default()))
     }
 
     fn start(

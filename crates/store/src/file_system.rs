@@ -1,5 +1,6 @@
 //! Changes files and directories. Changes that are called durable survive a crash from the moment they return.
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -82,8 +83,22 @@ pub fn remove_directory(path: &Path) -> io::Result<()> {
 /// Adds `.{reason}-1` to the name of `path`, or the next number that is free. It returns the new path.
 pub fn set_aside(path: &Path, reason: &str) -> io::Result<PathBuf> {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let mut names = (1_u32..).map(|number| path.with_file_name(format!("{name}.{reason}-{number}")));
-    let aside = names.find(|path| !path.exists()).unwrap_or_default();
+    let aside = first_free(|number| path.with_file_name(format!("{name}.{reason}-{number}")));
     fs::rename(path, &aside)?;
     Ok(aside)
+}
+
+/// Returns the first of the numbered paths that does not exist.
+pub fn first_free(path: impl Fn(u32) -> PathBuf) -> PathBuf {
+    (1..).map(path).find(|path| !path.exists()).unwrap_or_default()
+}
+
+/// Moves the entries of the directory `from` to the directory `to`, durably and in the given order.
+pub fn move_entries(from: &Path, to: &Path, names: &[OsString]) -> io::Result<()> {
+    for name in names {
+        fs::rename(from.join(name), to.join(name))?;
+        sync_directory(to)?;
+        sync_directory(from)?;
+    }
+    Ok(())
 }

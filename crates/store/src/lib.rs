@@ -52,6 +52,7 @@ mod state_file;
 mod sync;
 mod trees;
 mod upgrade;
+mod verify;
 mod worker;
 mod yielding;
 
@@ -68,4 +69,5 @@ pub use open::{OpenedStore, Store};
 pub use permissions::create_private_directory;
 pub use restore::RestoreError;
 pub use salvage::SalvageReport;
+pub use verify::VerifiedBackup;
 pub use worker::{Step, Worker};

@@ -1,4 +1,5 @@
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,6 +24,8 @@ use crate::upgrade::upgrade;
 
 /// The maximum time until a closed store has released its directory. A backup that ends early first deletes its copy.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(30);
+
+const OLD_PREFIX: &str = "old-";
 
 #[derive(Debug)]
 pub enum Store {}
@@ -101,7 +104,8 @@ impl Store {
         Ok(Identity::read(dir)?.map(|(owner, _)| owner))
     }
 
-    /// Renames the data directory `dir`, so that the next start begins with an empty one. It returns the new path.
+    /// Renames the data directory `dir`, so that the next start begins with an empty one. It returns the new path. A link
+    /// or a mount point must stay where it is, so its content moves to a directory `old-1` inside it.
     ///
     /// A backup can keep a closed store open for a moment, and the engine accesses its files by their paths. So this
     /// function waits until the directory is released. Otherwise, the old engine would change the files of the new one.
@@ -111,8 +115,17 @@ impl Store {
 
     pub(crate) fn set_aside_within(dir: &Path, timeout: Duration) -> io::Result<PathBuf> {
         let _lock = DirectoryLock::acquire_within(dir, timeout).map_err(io::Error::other)?;
-        let aside = file_system::set_aside(dir, "old")?;
-        sync_directory(parent_of(&aside))?;
+        let is_link = dir.components().as_path().is_symlink();
+        if !is_link && let Ok(aside) = file_system::set_aside(dir, "old") {
+            sync_directory(parent_of(&aside))?;
+            return Ok(aside);
+        }
+        let mut names = data_files(dir)?;
+        // Without its engine, the rest counts as a store that has lost its data, if it still has its identity.
+        names.sort_by_key(|name| (name != "engine", name == "identity"));
+        let aside = file_system::first_free(|number| dir.join(format!("{OLD_PREFIX}{number}")));
+        create_durably(&aside)?;
+        file_system::move_entries(dir, &aside, &names)?;
         Ok(aside)
     }
 }
@@ -187,14 +200,24 @@ fn prepare(dir: &Path) -> Result<(), OpenError> {
     if Identity::path(dir).exists() {
         return Ok(());
     }
-    for entry in fs::read_dir(dir).map_err(OpenError::io("list", dir))? {
-        let name = entry.map_err(OpenError::io("list", dir))?.file_name().to_string_lossy().into_owned();
-        // A crash during the first open can leave these files behind.
-        if name != LOCK_FILE && name != format!("identity{TEMPORARY}") {
-            return Err(OpenError::Foreign { path: dir.to_owned(), found: name });
+    match data_files(dir).map_err(OpenError::io("list", dir))?.first() {
+        Some(name) => {
+            Err(OpenError::Foreign { path: dir.to_owned(), found: name.to_string_lossy().into_owned() })
         }
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// Lists `dir`, except for what an empty data directory may contain: the remains of a first start that has crashed, old data
+/// that was put aside, and the `lost+found` of a mount point.
+pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
+    let is_ignored = |name: &str| {
+        [LOCK_FILE, &format!("identity{TEMPORARY}"), "lost+found"].contains(&name)
+            || name.strip_prefix(OLD_PREFIX).is_some_and(|number| number.parse::<u32>().is_ok())
+    };
+    let mut names = fs::read_dir(dir)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    names.retain(|name| !name.to_str().is_some_and(is_ignored));
+    Ok(names)
 }
 
 /// Creates an empty engine. The identity file is written first: it marks the directory as one of Cartwheel's, even if a

@@ -10,11 +10,13 @@ use crate::boot::BootFile;
 use crate::cluster_file;
 use crate::engine;
 use crate::error::OpenError;
-use crate::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
+use crate::file_system::{copy_file, move_entries, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::identity::Identity;
-use crate::open::Store;
+use crate::open::{Store, data_files};
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
+
+const PARTIAL: &str = "restore.partial";
 
 /// After each of these errors, the data directory contains nothing new.
 #[derive(Debug, Error)]
@@ -23,10 +25,20 @@ pub enum RestoreError {
     NoBackup { path: PathBuf },
     #[error("{}: there is data in its place; move it away first", path.display())]
     Occupied { path: PathBuf },
+    #[error("{} cannot be restored: {reason}; copy it again, or use another backup", path.display())]
+    Broken { path: PathBuf, reason: String },
     #[error(transparent)]
     Backup(#[from] OpenError),
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
+}
+
+impl RestoreError {
+    /// `error` names the files of `copy`, but people need those of the `backup`.
+    fn broken(backup: &Path, copy: &Path, error: &OpenError) -> Self {
+        let reason = error.to_string().replace(&*copy.to_string_lossy(), &backup.to_string_lossy());
+        Self::Broken { path: backup.to_owned(), reason }
+    }
 }
 
 impl Store {
@@ -40,34 +52,46 @@ impl Store {
     ) -> Result<(), RestoreError> {
         identity.validate()?;
         let no_backup = || RestoreError::NoBackup { path: backup.to_owned() };
-        let (owner, _) = Identity::read(backup)?.ok_or_else(no_backup)?;
-        if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
+        let (owner, store) = Identity::read(backup)?.ok_or_else(no_backup)?;
+        if data_files(dir).is_ok_and(|names| names.iter().any(|name| name != PARTIAL)) {
             return Err(RestoreError::Occupied { path: dir.to_owned() });
         }
-        // Copy to a temporary directory, and rename it at the end. So the data directory is either complete or missing
-        // after a crash.
-        let partial = with_suffix(dir, ".partial");
+        // An existing directory may be a link or a mount point, so the copy is made inside it. A node refuses to start there
+        // until the identity is in its place, which comes last.
+        let is_inside = dir.is_dir();
+        let partial = if is_inside { dir.join(PARTIAL) } else { with_suffix(dir, ".partial") };
         let failed = |source| RestoreError::Io { path: partial.clone(), source };
-        remove_directory(&partial).map_err(failed)?;
-        copy(backup, &partial).map_err(failed)?;
-        if let Some(cluster) = cluster_file::read(&partial)? {
-            cluster_file::write(&partial, &change(cluster)).map_err(failed)?;
+        let prepared =
+            remove_directory(&partial).and_then(|()| copy(backup, &partial)).map_err(failed).and_then(|()| {
+                check_copy(&partial, &owner, store)
+                    .map_err(|source| RestoreError::broken(backup, &partial, &source))?;
+                if let Some(cluster) = cluster_file::read(&partial)? {
+                    cluster_file::write(&partial, &change(cluster)).map_err(failed)?;
+                }
+                if owner != *identity {
+                    change_owner(&partial, identity)?;
+                }
+                Ok(())
+            });
+        prepared.inspect_err(|_| drop(remove_directory(&partial)))?;
+        if !is_inside {
+            return fs::rename(&partial, dir).and_then(|()| sync_directory(parent_of(dir))).map_err(failed);
         }
-        if owner != *identity {
-            change_owner(&partial, identity)?;
-        }
-        if dir.exists() {
-            fs::remove_dir(dir).map_err(|source| RestoreError::Io { path: dir.to_owned(), source })?;
-        }
-        fs::rename(&partial, dir).map_err(failed)?;
-        sync_directory(parent_of(dir)).map_err(failed)
+        let mut names = data_files(&partial).map_err(failed)?;
+        names.sort_by_key(|name| name == "identity");
+        move_entries(&partial, dir, &names).and_then(|()| remove_directory(&partial)).map_err(failed)
     }
+}
+
+/// A backup of format 1 is upgraded first, which reads its journal.
+fn check_copy(copy: &Path, owner: &Identity, store: StoreId) -> Result<(), OpenError> {
+    upgrade(copy, owner, store)?;
+    Store::verify(copy, |_| ()).map(drop)
 }
 
 /// Makes `identity` the owner of the data in `dir`, with a new store id. No process may have the directory open.
 fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
     let store = StoreId(getrandom::u64()?);
-    upgrade(dir, identity, store)?;
     engine::change_owner(dir, identity, store)?;
     identity.write(dir, store)?;
     match BootFile::read(dir)? {
@@ -78,9 +102,8 @@ fn change_owner(dir: &Path, identity: &Identity) -> Result<(), OpenError> {
 
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     create_private_directory(to)?;
-    for entry in fs::read_dir(from)? {
-        let entry = entry?;
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
+    for name in data_files(from)? {
+        let (from, to) = (from.join(&name), to.join(&name));
         if from.is_dir() {
             copy(&from, &to)?;
         } else {

@@ -5,26 +5,22 @@
 //! its records from the other homes. Hints for other nodes are kept as far as they can be read. The damaged engine is
 //! also kept, so that it can be examined.
 
-use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::id::StoreId;
 
 use crate::boot::BootFile;
-use crate::database::{BatchWriter, Builder, Database, EngineError, Keyspace, Snapshot};
+use crate::database::{BatchWriter, Builder, Database, EngineError, Gaps, Keyspace, Snapshot};
 use crate::engine::{self, HINT_TOTALS, INDEX_MARKER, TOMBSTONES_INDEXED};
 use crate::error::OpenError;
 use crate::file_system::{remove_directory, rename, set_aside, sync_directory};
 use crate::identity::Identity;
 use crate::open::{Store, take_over};
 
-/// The search for the end of a gap compares only this many bytes of each key.
-const PREFIX_BYTES: usize = 16;
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SalvageReport {
     pub records: u64,
-    /// The number of ranges of keys that could not be read.
+    /// The number of places at which records may be missing: lists of tables, and ranges of keys in a table.
     pub gaps: u64,
     /// The new path of the damaged engine.
     pub kept_as: PathBuf,
@@ -63,7 +59,8 @@ pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
 /// gaps.
 pub fn make_copy(dir: &Path, identity: &Identity) -> Result<(u64, u64), OpenError> {
     let (path, fresh) = (engine::directory(dir), engine::new_directory(dir));
-    let (damaged, found) = Database::open_damaged(&path).map_err(OpenError::engine(&path))?;
+    let gaps = Gaps::default();
+    let (damaged, found) = Database::open_damaged(&path, &gaps).map_err(OpenError::engine(&path))?;
     if found.is_loss() {
         tracing::error!(engine = %path.display(), %found, "the journal is damaged");
     }
@@ -74,7 +71,7 @@ pub fn make_copy(dir: &Path, identity: &Identity) -> Result<(u64, u64), OpenErro
         // interrupts the following steps.
         BootFile::remove(dir)?;
         rename(dir, &fresh, &copy_directory(dir))?;
-        Ok(copied)
+        Ok((copied, gaps.count()))
     };
     copy().inspect_err(|_| {
         // Usually there was too little space for the copy. The incomplete copy would leave none for other programs.
@@ -96,72 +93,32 @@ fn install_copy(dir: &Path) -> Result<(), OpenError> {
     rename(dir, &copy_directory(dir), &engine::directory(dir))
 }
 
-/// Copies everything that can be read to a new engine at `to`. It returns the number of records and the number of gaps.
+/// Copies everything that can be read to a new engine at `to`. It returns the number of records.
 ///
 /// The indexes are not copied, but built from the records. In an index with a gap, records that could be read would be
 /// hidden, and hints would never be delivered. This function writes the hints. The other indexes are built when the
 /// engine is opened, because their markers are missing.
-fn copy(damaged: &Snapshot, identity: &Identity, to: &Path) -> Result<(u64, u64), EngineError> {
+fn copy(damaged: &Snapshot, identity: &Identity, to: &Path) -> Result<u64, EngineError> {
     let fresh = Builder::new(to)?.finish()?;
     // The entries that name the owner may be in a gap, so they are written anew. The next start gives the data another
     // store id.
     let mut writer = BatchWriter::new(&fresh, engine::initial_entries(identity, StoreId(0)));
     let mut copied = 0;
-    let mut gaps = copy_keyspace(damaged, Keyspace::Records, |disk_key, encoded| {
+    for entry in damaged.iter(Keyspace::Records) {
+        let (disk_key, encoded) = entry?;
         copied += 1;
         writer.add(|batch| {
-            engine::index_hints(batch, disk_key, encoded.into());
+            engine::index_hints(batch, &disk_key, encoded.clone());
             batch.insert(Keyspace::Records, disk_key, encoded);
-        })
-    })?;
+        })?;
+    }
     let derived_entries = [INDEX_MARKER, TOMBSTONES_INDEXED, HINT_TOTALS].map(str::as_bytes);
-    gaps += copy_keyspace(damaged, Keyspace::Meta, |name, value| match derived_entries.contains(&name) {
-        true => Ok(()),
-        false => writer.add(|batch| batch.insert(Keyspace::Meta, name, value)),
-    })?;
-    writer.finish()?;
-    Ok((copied, gaps))
-}
-
-/// Calls `take` with every entry that can be read. It returns the number of gaps.
-fn copy_keyspace(
-    snapshot: &Snapshot,
-    from: Keyspace,
-    mut take: impl FnMut(&[u8], &[u8]) -> Result<(), EngineError>,
-) -> Result<u64, EngineError> {
-    let (mut gaps, mut next) = (0, Some(Vec::new()));
-    while let Some(mut last) = next.take() {
-        for entry in snapshot.range(from, (Bound::Included(last.clone()), Bound::Unbounded)) {
-            let Ok((key, value)) = entry else {
-                gaps += 1;
-                next = find_gap_end(snapshot, from, &last);
-                break;
-            };
-            take(&key, &value)?;
-            last = key.to_vec();
+    for entry in damaged.iter(Keyspace::Meta) {
+        let (name, value) = entry?;
+        if !derived_entries.contains(&&name[..]) {
+            writer.add(|batch| batch.insert(Keyspace::Meta, name, value))?;
         }
     }
-    Ok(gaps)
-}
-
-/// Finds the first position after `last` from which entries can be read again, with a binary search over the remaining
-/// keys. `None`: there is no such position.
-fn find_gap_end(snapshot: &Snapshot, from: Keyspace, last: &[u8]) -> Option<Vec<u8>> {
-    let is_readable = |begin: u128| {
-        let begin = begin.to_be_bytes().to_vec();
-        let mut rest = snapshot.range(from, (Bound::Included(begin), Bound::Unbounded));
-        rest.next().is_none_or(|entry| entry.is_ok())
-    };
-    let mut prefix = [0; PREFIX_BYTES];
-    let known = last.len().min(PREFIX_BYTES);
-    prefix[..known].copy_from_slice(&last[..known]);
-    let (mut bad, mut good) = (u128::from_be_bytes(prefix), u128::MAX);
-    if bad == good || !is_readable(good) {
-        return None;
-    }
-    while good - bad > 1 {
-        let middle = bad + (good - bad) / 2;
-        if is_readable(middle) { good = middle } else { bad = middle }
-    }
-    Some(good.to_be_bytes().to_vec())
+    writer.finish()?;
+    Ok(copied)
 }

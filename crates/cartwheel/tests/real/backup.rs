@@ -1,7 +1,12 @@
+use std::fs;
+use std::path::Path;
+
 use crate::cluster::{Cluster, Node, cartwheel, wait_until, wait_until_all_are_connected};
 use crate::http::{get, put};
 
 const KEYS: usize = 60;
+
+type Damage = fn(&Path);
 
 fn path(key: usize) -> String {
     format!("/buckets/carts/keys/cart-{key}")
@@ -194,4 +199,44 @@ fn a_backup_to_a_read_only_folder_names_the_setting() {
         String::from_utf8_lossy(&refused.stderr).contains("with `backups` in its configuration"),
         "{refused:?}"
     );
+}
+
+#[test]
+fn a_backup_that_was_copied_badly_is_refused_with_the_name_of_its_damage() {
+    let mut cluster = Cluster::of_three();
+    write_all(&cluster, "kept");
+    let damages: [(&str, Damage); 7] = [
+        ("engine/records/tables/0", |file| change(file, |bytes| bytes[100] ^= 1)),
+        ("engine/records/tables/0", |file| change(file, |bytes| bytes.truncate(100))),
+        ("engine/index/tables/0", |file| fs::remove_file(file).expect("removed")),
+        ("engine/hints", |dir| fs::remove_dir_all(dir).expect("removed")),
+        ("engine", |dir| fs::remove_dir_all(dir).expect("removed")),
+        ("boot", |file| fs::remove_file(file).expect("removed")),
+        ("cluster", |file| change(file, |bytes| bytes[20] ^= 1)),
+    ];
+    for name in 0..damages.len() {
+        cluster.nodes[0].cluster_command_output(&["backup", &name.to_string()]);
+    }
+    cluster.nodes[0].kill();
+    cluster.nodes[0].lose_disk();
+    let verify =
+        |backup: &Path| cartwheel().args(["backup", "verify"]).arg(backup).output().expect("the binary");
+    for (name, (part, damage)) in damages.into_iter().enumerate() {
+        let backup = cluster.nodes[0].backup(&name.to_string());
+        let intact = verify(&backup);
+        assert!(String::from_utf8_lossy(&intact.stdout).contains("have 60 records"), "{intact:?}");
+        damage(&backup.join(part));
+        let named = backup.join(part.trim_end_matches("/tables/0")).display().to_string();
+        for (refused, status) in [(verify(&backup), 1), (restore(&cluster, 0, &name.to_string()), 2)] {
+            assert_eq!(refused.status.code(), Some(status), "{part}: {refused:?}");
+            assert!(String::from_utf8_lossy(&refused.stderr).contains(&named), "{part}: {refused:?}");
+        }
+        assert!(fs::read_dir(cluster.nodes[0].data()).into_iter().flatten().next().is_none());
+    }
+}
+
+fn change(file: &Path, change: fn(&mut Vec<u8>)) {
+    let mut bytes = fs::read(file).expect("readable");
+    change(&mut bytes);
+    fs::write(file, bytes).expect("written");
 }

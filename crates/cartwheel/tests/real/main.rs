@@ -19,6 +19,7 @@ mod https;
 mod late_forward;
 mod limits;
 mod listings;
+mod log;
 mod membership;
 mod monitoring;
 mod old_copy;

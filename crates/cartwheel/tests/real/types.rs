@@ -147,3 +147,17 @@ fn commands_print_the_same_output_as_in_riak() {
     assert!(n1.admin(&["cluster", "plan"]).1.contains("2 members would be left"));
     assert!(n1.admin(&["cluster", "clear"]).0);
 }
+
+/// A client would take 404 for the answer, instead of asking another node.
+#[test]
+fn a_node_that_has_not_heard_from_its_cluster_does_not_deny_a_type() {
+    let mut cluster = Cluster::of_three();
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[0].lose_disk();
+    cluster.nodes[0].spawn();
+    let http = cluster.http(0);
+    wait_until("n1 waits", || get(http, "/ready").is_ok_and(|ready| !ready.body.contains("degraded")));
+    for path in ["/types/counters/buckets/b/datatypes/k", "/types/counters/props"] {
+        assert_eq!(get(http, path).expect("answered").status, 503, "{path}");
+    }
+}

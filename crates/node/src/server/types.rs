@@ -1,17 +1,23 @@
 //! Reports bucket types, and the effective properties of buckets.
 
-use cartwheel_core::Key;
 use cartwheel_core::membership::Props;
 use cartwheel_core::version::Policy;
+use cartwheel_core::{ClientError, Key};
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
 use super::Server;
+use crate::cluster::AdminError;
 use crate::types::TypeReport;
 
 impl Server {
-    /// Returns `None` if clients cannot use the type.
-    pub(super) fn props_of(&self, owner: &Owner) -> Option<OwnerProps> {
-        self.node.status().cluster().has_type(owner.bucket_type()).then(|| self.props_of_any(owner))
+    /// Returns `None` if clients cannot use the type. A node that does not serve may only not know it yet.
+    pub(super) fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
+        let status = self.node.status();
+        match status.cluster().has_type(owner.bucket_type()) {
+            true => Ok(Some(self.props_of_any(owner))),
+            false if status.serves() => Ok(None),
+            false => Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string())),
+        }
     }
 
     pub(super) fn type_reports(&self) -> Vec<TypeReport> {

@@ -20,7 +20,7 @@ use lsm_tree::{AbstractTree, Slice, Table, Tree};
 
 use super::memory::Generation;
 use super::pacing::ReplacedTables;
-use super::tables::{DROP_OLD_VERSIONS, TableSpan, Tables, add_tables, current};
+use super::tables::{DROP_OLD_VERSIONS, TableSpan, Tables, add_tables, change_tables, current};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
@@ -484,10 +484,10 @@ impl DatabaseState {
     ) -> Result<(), EngineError> {
         let tree = &self.trees[keyspace as usize];
         let (before, first) = (tree.current_version(), tree.next_table_id());
-        if let Err(error) = merge(tree) {
+        if let Err(error) = change_tables(tree, merge) {
             let tables = first..tree.next_table_id();
             lock(&self.tasks.leftovers).push(LeftoverTables { keyspace, tables });
-            return Err(error.into());
+            return Err(error);
         }
         if tree.current_version().id() != before.id() {
             let kept: BTreeSet<u64> = tree.current_version().iter_tables().map(Table::id).collect();

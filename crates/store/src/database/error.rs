@@ -28,13 +28,15 @@ impl EngineError {
     pub(crate) fn is_damage(&self) -> bool {
         match self {
             Self::Damaged(_) => true,
-            // `lsm-tree` returns the last two kinds if a damaged table contains a wrong length or position.
-            Self::Io(error) => {
-                use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
-                is_unreadable(error) || matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData)
-            }
+            Self::Io(error) => Self::is_io_damage(error),
             Self::NoRoom | Self::Journal(_) => false,
         }
+    }
+
+    /// `lsm-tree` returns these kinds if a damaged table contains a wrong length or position.
+    pub(crate) fn is_io_damage(error: &io::Error) -> bool {
+        use io::ErrorKind::{InvalidData, InvalidInput, UnexpectedEof};
+        is_unreadable(error) || matches!(error.kind(), UnexpectedEof | InvalidInput | InvalidData)
     }
 }
 

@@ -142,7 +142,7 @@ impl Maps {
 }
 
 /// `BTreeMap::range` would panic for some empty ranges, and for ends in the wrong order.
-fn is_empty(range: &KeyRange) -> bool {
+pub fn is_empty(range: &KeyRange) -> bool {
     match range {
         (Bound::Included(from), Bound::Included(to)) => from > to,
         (Bound::Included(from) | Bound::Excluded(from), Bound::Included(to) | Bound::Excluded(to)) => {

@@ -77,15 +77,20 @@ impl Snapshot {
     }
 
     pub fn prefix(&self, keyspace: Keyspace, prefix: &[u8]) -> Entries {
-        let to = match prefix.iter().rposition(|byte| *byte < u8::MAX) {
-            Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat()),
-            None => Bound::Unbounded,
-        };
-        self.range(keyspace, (Bound::Included(prefix.to_vec()), to))
+        self.range(keyspace, (Bound::Included(prefix.to_vec()), end_of_prefix(prefix)))
     }
 
     pub fn iter(&self, keyspace: Keyspace) -> Entries {
         self.range(keyspace, (Bound::Unbounded, Bound::Unbounded))
+    }
+}
+
+/// Returns the upper bound of the keys that begin with `prefix`. A scan needs one even if it stops by itself, because the
+/// search for the next key goes through all deleted keys before it.
+pub fn end_of_prefix(prefix: &[u8]) -> Bound<Vec<u8>> {
+    match prefix.iter().rposition(|byte| *byte < u8::MAX) {
+        Some(last) => Bound::Excluded([&prefix[..last], &[prefix[last] + 1]].concat()),
+        None => Bound::Unbounded,
     }
 }
 

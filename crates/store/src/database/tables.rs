@@ -1,30 +1,37 @@
 //! Manages tables on the disk, which the library `lsm-tree` writes and reads. Only its tables, its lists of tables and
 //! its compaction are used. The memory, the journal and the snapshots are implemented in this crate.
 
-use std::fs::{self, File};
+use std::fs::{self, DirEntry, File};
 use std::io::{self, BufReader};
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use lsm_tree::config::{
-    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, RestartIntervalPolicy,
+    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PinningPolicy,
+    RestartIntervalPolicy,
 };
-use lsm_tree::merge::Merger;
 use lsm_tree::table::filter::standard_bloom::Builder as BloomFilter;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, DescriptorTable, InternalValue, SeqNo,
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, InternalValue, SeqNo,
     SequenceNumberCounter, Slice, Table, Tree, ValueType,
 };
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
+use super::damaged_tables::{self, Gaps};
+use super::memory::is_empty;
 use super::pacing::{PacedMerges, Pacer, Slack};
 use crate::file_system::sync_directory;
+use crate::sync::lock;
 
 /// The size of the block cache for all keyspaces.
 const CACHE_BYTES: u64 = 32 << 20;
 const FILES_MAX: usize = 256;
+const KEY_BYTES_MAX: usize = u16::MAX as usize;
+/// `lsm-tree` ignores files among its tables whose names begin with this.
+const IGNORED_PREFIX: &str = "._";
 
 /// The sequence number that tells `lsm-tree` that earlier versions of all keys can be dropped. No reader needs them,
 /// because each reader holds the tables that it reads.
@@ -61,6 +68,7 @@ impl Caches {
         // the list replaces are deleted.
         sync_directory(path)
             .map_err(|error| EngineError::Journal(format!("cannot sync {}: {error}", path.display())))?;
+        hide_stray_files(&path.join("tables"))?;
         self.create(path)
     }
 
@@ -71,7 +79,14 @@ impl Caches {
             .use_cache(self.cache.clone())
             .use_descriptor_table(Some(self.files.clone()))
             .with_compaction_filter_factory(Some(merges.clone()));
-        let AnyTree::Standard(tree) = config.open()? else {
+        let opened = config.open().map_err(|error| match error {
+            lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
+            lsm_tree::Error::Unrecoverable => {
+                EngineError::damaged(path, "a table that its list names is gone")
+            }
+            error => EngineError::damaged(path, format!("a table cannot be opened: {error:?}")),
+        });
+        let AnyTree::Standard(tree) = opened? else {
             return Err(EngineError::damaged(path, "it has values in files of their own"));
         };
         merges.0.get_or_init(|| Pacer::new(&tree, &self.slack));
@@ -79,7 +94,36 @@ impl Caches {
     }
 }
 
-/// Returns the settings that fjall uses, because the tables can come from fjall.
+/// Returns `None` for a file or directory that is no table.
+pub fn table_number(entry: &DirEntry) -> Option<u64> {
+    let name = entry.file_name().into_string().ok()?;
+    name.parse().ok().filter(|number: &u64| number.to_string() == name && !entry.path().is_dir())
+}
+
+/// Renames what other programs have left among the tables. `lsm-tree` would refuse to open them, or panic.
+fn hide_stray_files(folder: &Path) -> Result<(), EngineError> {
+    for entry in fs::read_dir(folder).into_iter().flatten() {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if table_number(&entry).is_some() || name.starts_with(IGNORED_PREFIX) || name == ".DS_Store" {
+            continue;
+        }
+        let mut names = (1_u32..).map(|number| folder.join(format!("{IGNORED_PREFIX}stray-{number}")));
+        let (path, hidden) =
+            (entry.path(), names.find(|name| name.symlink_metadata().is_err()).unwrap_or_default());
+        fs::rename(&path, &hidden).map_err(|error| {
+            io::Error::other(format!(
+                "{} is no table, and cannot be renamed ({error}); remove it",
+                path.display()
+            ))
+        })?;
+        tracing::warn!(path = %path.display(), now = %hidden.display(), "a file among the tables is none; it can be deleted");
+    }
+    Ok(())
+}
+
+/// Returns the settings that fjall uses, because the tables can come from fjall. But indexes and filters are always divided into
+/// small blocks. The cache refuses large ones, so each lookup would read them again.
 fn config(path: &Path) -> Config {
     let (rate, per_key) =
         (BloomConstructionPolicy::FalsePositiveRate(0.0001), BloomConstructionPolicy::BitsPerKey(10.0));
@@ -90,6 +134,8 @@ fn config(path: &Path) -> Config {
             CompressionType::None,
             CompressionType::Lz4,
         ]))
+        .index_block_partitioning_policy(PinningPolicy::all(true))
+        .filter_block_partitioning_policy(PinningPolicy::all(true))
         .filter_policy(FilterPolicy::new([FilterPolicyEntry::Bloom(rate), FilterPolicyEntry::Bloom(per_key)]))
 }
 
@@ -102,6 +148,38 @@ pub fn current(path: &Path) -> Result<(PathBuf, u64), EngineError> {
     })?;
     let number = bytes.first_chunk().ok_or_else(|| EngineError::damaged(&name, "it is cut short"))?;
     Ok((name, u64::from_le_bytes(*number)))
+}
+
+/// Runs `change`, which may replace the list of tables. After a failure, the list on the disk is the old one if possible.
+pub fn change_tables(
+    tree: &Tree,
+    change: impl FnOnce(&Tree) -> lsm_tree::Result<()>,
+) -> Result<(), EngineError> {
+    undo_failed_change(tree)?;
+    Ok(change(tree).inspect_err(|_| drop(undo_failed_change(tree)))?)
+}
+
+/// Lets `current` name the list of tables that `tree` uses. A change can fail after `current` has named the next list, and a
+/// second attempt would begin by emptying that file. The disk may be full, so `current` is overwritten; it fits into one sector.
+fn undo_failed_change(tree: &Tree) -> Result<(), EngineError> {
+    // No second attempt may begin meanwhile, because it could write the same list, and succeed.
+    static UNDOING: Mutex<()> = Mutex::new(());
+    let (_undoing, path) = (lock(&UNDOING), &tree.tree_config().path);
+    let name = path.join("current");
+    // The library holds this lock while it changes the list. It does not tell its present list to the holder.
+    let history = tree.get_version_history_lock();
+    let named = fs::read(&name).unwrap_or_default();
+    drop(history);
+    let used = tree.current_version().id();
+    let _history = tree.get_version_history_lock();
+    if !named.starts_with(&(used + 1).to_le_bytes()) || fs::read(&name)? != named {
+        return Ok(());
+    }
+    let checksum = xxh3_128(&fs::read(path.join(format!("v{used}")))?);
+    let file = File::options().write(true).open(name)?;
+    file.write_all_at(&[&used.to_le_bytes()[..], &checksum.to_le_bytes()].concat(), 0)?;
+    file.sync_data()?;
+    Ok(sync_directory(path)?)
 }
 
 /// Returns an error if the list of tables is damaged. `lsm-tree` stores a checksum of this list, but never checks it.
@@ -160,18 +238,13 @@ impl Tables {
         Self { get: Box::new(get), range: Box::new(range), runs: tree.l0_run_count() }
     }
 
-    /// Reads the tables of a tree that cannot be opened. This includes all readable tables in its directory, even
-    /// obsolete ones.
-    pub fn open_damaged(path: &Path) -> Self {
-        let folder = path.join("tables");
-        let files = fs::read_dir(&folder).into_iter().flatten().flatten().map(|entry| entry.path());
-        let tables: Vec<Table> = files.filter_map(open_table).collect();
+    /// Returns what can be read of damaged `tables`. Each lookup reads them from their beginning.
+    pub fn of_damaged(tables: Vec<Table>, gaps: Gaps) -> Self {
         let range = move |range: KeyRange| -> TableEntries {
-            let slices = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| Slice::from(&key[..]));
-            let range = (slices(&range.0), slices(&range.1));
-            let tables = tables.clone();
-            let readers = tables.iter().map(|table| table.range(range.clone())).collect();
-            Box::new(latest(Merger::new(readers)))
+            let is_within = move |entry: &lsm_tree::Result<(Slice, Slice)>| {
+                entry.as_ref().ok().is_none_or(|(key, _)| range.contains(&key.to_vec()))
+            };
+            Box::new(damaged_tables::entries(&tables, &gaps).filter(is_within))
         };
         let entries = range.clone();
         let get = move |key: &[u8]| {
@@ -182,36 +255,26 @@ impl Tables {
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Slice>, EngineError> {
-        Ok((self.get)(key)?)
+        if key.len() > KEY_BYTES_MAX { Ok(None) } else { Ok((self.get)(key)?) }
     }
 
     pub fn range(&self, range: KeyRange) -> TableEntries {
-        (self.range)(range)
+        match within_key_limit(range) {
+            range if is_empty(&range) => Box::new(std::iter::empty()),
+            range => (self.range)(range),
+        }
     }
 }
 
-/// Logs an error and returns `None` if the table cannot be opened.
-fn open_table(file: PathBuf) -> Option<Table> {
-    let cache = Arc::new(Cache::with_capacity_bytes(0));
-    let shown = file.display().to_string();
-    let table = Table::recover(file, Checksum::from_raw(0), 0, 0, cache, None, false, false);
-    table.inspect_err(|error| tracing::error!(table = shown, ?error, "a table cannot be read at all")).ok()
-}
-
-/// Returns the latest version of each key. `versions` must be in the order of the keys, and for each key, the latest
-/// one must come first.
-fn latest(
-    versions: impl Iterator<Item = lsm_tree::Result<InternalValue>>,
-) -> impl Iterator<Item = lsm_tree::Result<(Slice, Slice)>> {
-    let mut last = None;
-    versions.filter_map(move |version| match version {
-        Ok(version) if last.as_ref() == Some(&version.key.user_key) => None,
-        Ok(version) => {
-            last = Some(version.key.user_key.clone());
-            (!version.key.is_tombstone()).then(|| Ok((version.key.user_key, version.value)))
+/// Returns a range with the same keys, whose bounds are not longer than a key can be. `lsm-tree` panics otherwise.
+fn within_key_limit((from, to): KeyRange) -> KeyRange {
+    let cut = |bound: Bound<Vec<u8>>, at_limit: fn(Vec<u8>) -> Bound<Vec<u8>>| match bound {
+        Bound::Included(key) | Bound::Excluded(key) if key.len() > KEY_BYTES_MAX => {
+            at_limit(key[..KEY_BYTES_MAX].to_vec())
         }
-        Err(error) => Some(Err(error)),
-    })
+        bound => bound,
+    };
+    (cut(from, Bound::Excluded), cut(to, Bound::Included))
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -272,7 +335,7 @@ pub fn add_tables(
     }
     written?;
     if !tables.is_empty() {
-        tree.register_tables(&tables, None, None, &[], DROP_OLD_VERSIONS)?;
+        change_tables(tree, |tree| tree.register_tables(&tables, None, None, &[], DROP_OLD_VERSIONS))?;
     }
     Ok(())
 }
@@ -280,6 +343,55 @@ pub fn add_tables(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn tree_with_keys(path: &Path, keys: &[Vec<u8>]) -> Tree {
+        let tree = Caches::default().create(path).expect("a tree");
+        let entries = keys.iter().map(|key| Ok((Slice::from(&key[..]), 1, Some(Slice::empty()))));
+        add_tables(&tree, TableSpan::Any, &Slack::default(), entries).expect("written");
+        tree
+    }
+
+    #[test]
+    fn bounds_may_be_longer_than_a_key() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let keys = [vec![1], vec![2; KEY_BYTES_MAX], vec![3]];
+        let tables = Tables::of(&tree_with_keys(dir.path(), &keys));
+        let long = || Bound::Included(vec![2; KEY_BYTES_MAX + 1]);
+        let first_bytes =
+            |range| tables.range(range).map(|it| it.expect("readable").0[0]).collect::<Vec<_>>();
+        assert_eq!(first_bytes((long(), Bound::Unbounded)), [3]);
+        assert_eq!(first_bytes((Bound::Unbounded, long())), [1, 2]);
+        assert_eq!(first_bytes((long(), long())), [0; 0]);
+        assert_eq!(tables.get(&vec![2; KEY_BYTES_MAX + 1]).expect("readable"), None);
+    }
+
+    #[test]
+    fn files_of_other_programs_are_no_damage() {
+        let dir = tempfile::tempdir().expect("a directory");
+        drop(tree_with_keys(dir.path(), &[vec![1]]));
+        let folder = dir.path().join("tables");
+        for name in [".nfs000001", "0.swp", "00"] {
+            fs::write(folder.join(name), "x").expect("written");
+        }
+        fs::create_dir(folder.join("7")).expect("created");
+        let tree = Caches::default().open(dir.path()).expect("opened");
+        assert!(Tables::of(&tree).get(&[1]).expect("readable").is_some());
+        assert_eq!(fs::read_dir(folder).expect("listed").count(), 5, "nothing is deleted");
+    }
+
+    #[test]
+    fn a_change_that_fails_after_it_has_named_its_list_leaves_the_old_one_in_force() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let tree = tree_with_keys(dir.path(), &[vec![1]]);
+        let (name, used) = current(dir.path()).expect("readable");
+        let before = fs::read(&name).expect("readable");
+        let failed = change_tables(&tree, |_| {
+            fs::write(&name, [&(used + 1).to_le_bytes()[..], &[0; 17]].concat())?;
+            Err(io::Error::from(io::ErrorKind::StorageFull).into())
+        });
+        assert!(matches!(failed, Err(EngineError::NoRoom)));
+        assert_eq!(fs::read(&name).expect("readable"), before);
+    }
 
     #[test]
     fn narrow_tables_hold_keys_of_one_part_each() {

@@ -25,7 +25,7 @@ use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 
 use super::{Engine, RecordChange, decode_stored, index_hints};
-use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot};
+use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot, end_of_prefix};
 use crate::error::OpenError;
 
 /// The name of the marker in `meta`.
@@ -196,23 +196,16 @@ impl Engine {
         scan: &Scan,
     ) -> Result<EntryPage, StorageError> {
         let of_field = [&bucket.bucket_type[..], &bucket.name, field];
-        let prefix = index_prefix(&of_field);
         let begins = |parts: &[&[u8]]| index_prefix(&[&of_field[..], parts].concat()).to_vec();
         let is_of_keys = field.is_empty();
-        let first = if is_of_keys { begins(&[b"", &span.from]) } else { begins(&[&span.from]) };
+        let of_term = |term: &[u8]| if is_of_keys { begins(&[b"", term]) } else { begins(&[term]) };
+        let (first, last) = (of_term(&span.from), span.to.as_deref().map_or_else(|| begins(&[]), of_term));
         let after = scan.after.as_ref().map(|after| begins(&[&after.term, &after.key]));
         let from = after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded);
         let mut page = PageBuilder::new(scan);
-        for found in snapshot.range(Keyspace::Index, (from, Bound::Unbounded)) {
+        for found in snapshot.range(Keyspace::Index, (from, end_of_prefix(&last))) {
             let (found, value) = found.map_err(|error| self.read_failed(&error))?;
-            if !found.starts_with(&prefix) {
-                break;
-            }
             let Some((key, entry)) = decode_index_entry(&found) else { continue };
-            let spanned = if is_of_keys { &entry.key } else { &entry.term };
-            if span.to.as_ref().is_some_and(|to| spanned > to) {
-                break;
-            }
             if page.is_full() {
                 return Ok(page.page);
             }
@@ -233,11 +226,10 @@ impl Engine {
             scan.after.as_ref().map_or(of_type.to_vec(), |after| end_of_bucket(bucket_type, &after.key));
         let mut page = PageBuilder::new(scan);
         while let Some(first) =
-            snapshot.range(Keyspace::Index, (Bound::Included(from), Bound::Unbounded)).next()
+            snapshot.range(Keyspace::Index, (Bound::Included(from), end_of_prefix(&of_type))).next()
         {
             let (first, _) = first.map_err(|error| self.read_failed(&error))?;
-            let first = first.starts_with(&of_type).then(|| decode_index_entry(&first)).flatten();
-            let Some((key, _)) = first else { break };
+            let Some((key, _)) = decode_index_entry(&first) else { break };
             if page.is_full() {
                 return Ok(page.page);
             }

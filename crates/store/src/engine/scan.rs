@@ -14,7 +14,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range, tombstones};
-use crate::database::{EngineError, Entries, KeyRange, Keyspace};
+use crate::database::{EngineError, Entries, KeyRange, Keyspace, end_of_prefix};
 use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
@@ -90,7 +90,7 @@ impl Engine {
         // The index and the records come from one snapshot, so that each hint has its record.
         let snapshot = self.db.snapshot();
         let (mut hints, mut bytes) = (Vec::new(), 0);
-        for entry in yielding(snapshot.range(Keyspace::Hints, (from, Bound::Unbounded))) {
+        for entry in yielding(snapshot.range(Keyspace::Hints, (from, end_of_prefix(&prefix)))) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
             let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else { break };

@@ -196,3 +196,19 @@ fn a_name_that_is_not_a_line_of_text_is_refused() {
         assert!(matches!(error, OpenError::Name { what: "node", .. }), "{error}");
     }
 }
+
+#[test]
+fn a_linked_directory_stays_on_its_disk_when_it_is_set_aside_and_restored() {
+    let (disk, parent) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
+    fs::create_dir(disk.path().join("lost+found")).expect("created");
+    let dir = parent.path().join("data");
+    std::os::unix::fs::symlink(disk.path(), &dir).expect("linked");
+    let first = open(&dir).store;
+    assert_eq!(Store::set_aside(&dir.join("")).expect("moved"), dir.join("old-1"));
+    assert_ne!(open(&dir).store, first);
+    assert_eq!(Store::set_aside(&dir).expect("moved"), dir.join("old-2"));
+    Store::restore(&dir.join("old-1"), &dir, &identity(), |cluster| cluster).expect("restored");
+    assert_eq!(open(&dir).store, first);
+    assert!(dir.is_symlink() && disk.path().join("engine").is_dir());
+    assert_eq!(fs::read_dir(parent.path()).expect("listed").count(), 1);
+}

@@ -1,0 +1,25 @@
+use std::io::{Read, Write};
+use std::process::Stdio;
+
+use crate::cluster::{Cluster, cartwheel, wait_until};
+use crate::http::{connect, get};
+
+#[test]
+fn a_node_goes_on_while_nobody_reads_its_log() {
+    const PIPE_BYTES: usize = 1 << 16;
+    let mut cluster = Cluster::of_three();
+    cluster.nodes[0].kill();
+    let (_reader, mut writer) = std::io::pipe().expect("a pipe");
+    writer.write_all(&[b'\n'; PIPE_BYTES]).expect("it fits");
+    let mut serve = cartwheel();
+    serve.args(["serve", "--stop-with-input", "--config"]).arg(cluster.nodes[0].config());
+    let mut node =
+        serve.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(writer).spawn().expect("the binary");
+    let http = cluster.http(0);
+    wait_until("the node serves", || get(http, "/ready").is_ok_and(|ready| ready.status == 200));
+    let mut stream = connect(http).expect("connected");
+    stream.write_all(b"this is not HTTP\r\n\r\n").expect("sent");
+    drop(stream.read_to_end(&mut Vec::new()));
+    assert_eq!(get(http, "/health").expect("answered").status, 200);
+    assert!(node.wait().expect("it stops when its input ends").success());
+}
