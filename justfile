@@ -40,10 +40,11 @@ bench-background seconds="40":
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, the benchmark, and the swarm's digests as wasm32.
+# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, and the swarm's digests as wasm32.
 ci-full:
     .ci/run
     ci/fuzz.sh
+    ci/madsim.sh
     ci/bench.sh
     cargo run --release --locked -- fuzz --seeds 0..20000
     ci/wasm.sh
