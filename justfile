@@ -36,17 +36,23 @@ bench-cluster *options:
 bench-background seconds="40":
     bench/background.sh {{seconds}}
 
+# Compare what requests and a backup cost with 0.4 and with 4 GiB on a node (docs/operate/performance.md).
+bench-growth:
+    bench/growth.sh
+
 # Run everything that CI runs for each change.
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, and the swarm's digests as wasm32.
+# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, and the swarm's digests as wasm32.
 ci-full:
     .ci/run
     ci/fuzz.sh
     ci/madsim.sh
     ci/bench.sh
     cargo run --release --locked -- fuzz --seeds 0..20000
+    CARTWHEEL_DAMAGE_TRIALS=0..100 cargo test --workspace --locked --test real damage_trials
+    CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
     ci/wasm.sh
 
 # Plant real bugs of similar systems, and check that the simulator finds them.

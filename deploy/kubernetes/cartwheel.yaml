@@ -6,6 +6,7 @@
 #   - Mount the keys from a Secret. Below CARTWHEEL_SET_NODE, add the files of each node: for example, set CARTWHEEL_SET_TLS__KEY to
 #     /etc/keys/$(CARTWHEEL_SET_NODE).key
 #   - Add the port of `https` to the service `cartwheel`, and to the second rule of the NetworkPolicy
+#   - Give the hook `preStop` the options of a user with the permission cartwheel.admin. Otherwise it fails, and the pod stops at once
 #   - Leave `http` at 0.0.0.0, because the probes ask the address of the pod. With users, only /health and /ready answer there
 #
 # The founders are cartwheel-0, cartwheel-1 and cartwheel-2. To add nodes, increase `replicas`. Wait until each new pod runs, and then let
@@ -115,7 +116,6 @@ spec:
   # All nodes start at the same time, because founders wait for each other. Upgrades still restart one node at a time.
   podManagementPolicy: Parallel
   updateStrategy: { type: RollingUpdate }
-  # When a node is ready, the others still have to deliver what it has missed. The next one restarts after this time.
   minReadySeconds: 10
   selector:
     matchLabels: { app: cartwheel }
@@ -127,7 +127,8 @@ spec:
         prometheus.io/port: "8098"
         prometheus.io/path: /metrics
     spec:
-      terminationGracePeriodSeconds: 30
+      # The hook `preStop` waits at most this long. To delete all pods at once, give `kubectl delete pod` a shorter --grace-period.
+      terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -159,6 +160,10 @@ spec:
             - { name: http, containerPort: 8098 }
             - { name: pb, containerPort: 8087 }
             - { name: peer, containerPort: 8099 }
+          # A node is ready before it has fetched what it lacks. So the next one stops only when no key loses its quorum by that.
+          lifecycle:
+            preStop:
+              exec: { command: ["/cartwheel", "cluster", "ok-to-stop", "--wait"] }
           # A node with a large store needs some time to open it.
           startupProbe:
             httpGet: { path: /health, port: http }

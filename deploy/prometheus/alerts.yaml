@@ -24,6 +24,33 @@ groups:
         expr: increase(cartwheel_records_damaged_total[1h]) > 0
         labels: { severity: warning }
         annotations: { summary: "records on the disk of {{ $labels.instance }} fail their checksums" }
+      - alert: CartwheelFilesDamaged
+        # A process that finds damage while it starts never reports 0.
+        expr: >
+          increase(cartwheel_files_damaged_total[1h]) > 0
+          or (cartwheel_files_damaged_total > 0 unless cartwheel_files_damaged_total offset 1h)
+        labels: { severity: warning }
+        annotations: { summary: "files on the disk of {{ $labels.instance }} were damaged" }
+      - alert: CartwheelScrubOverdue
+        expr: time() - cartwheel_scrub_end_timestamp_seconds > 7 * 86400
+        for: 3d
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has not checked its files for days" }
+      - alert: CartwheelDiskFills
+        expr: cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes < 0.1 * cartwheel_disk_bytes
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "less than a tenth of the disk of {{ $labels.instance }} is left for writes" }
+      - alert: CartwheelStoreOutgrowsDisk
+        expr: deriv(cartwheel_store_bytes[6h]) * 3 * 86400 > cartwheel_disk_free_bytes - cartwheel_disk_needed_bytes
+        for: 1h
+        labels: { severity: warning }
+        annotations: { summary: "the store of {{ $labels.instance }} will fill its disk within three days" }
+      - alert: CartwheelMergesLag
+        expr: cartwheel_store_unmerged_flushes > 20
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} slows down writes, because its merges are behind" }
       - alert: CartwheelHintsGrow
         expr: sum by (home) (cartwheel_hints) > 0 and sum by (home) (deriv(cartwheel_hints[15m])) > 0
         for: 30m

@@ -2,8 +2,10 @@
 
 pub mod access;
 pub mod client;
+mod ok_to_stop;
 pub mod show;
 mod transfers;
+mod upkeep;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -40,6 +42,11 @@ enum Command {
     /// Check whether the node takes client requests, for health checks. This needs no user. The exit status is 0 if the
     /// node takes them, and 1 if not.
     Ready,
+    /// Check that no key loses its quorum or its last copy if a member is stopped now. The exit status is 0 if so. Otherwise it is 1,
+    /// and the output says what to wait for.
+    ///
+    /// The check assumes the default quorum, a majority of the homes of a key.
+    OkToStop(ok_to_stop::Args),
     /// Stage a new node to join the cluster. The node must be running and must have contacted the cluster.
     Join {
         /// The new node.
@@ -97,6 +104,10 @@ enum Command {
     AntiEntropy,
     /// Show the owner of each partition, now and after the current change.
     Ring,
+    /// Check all files of the node now, and repair those that are damaged. The exit status is 1 if there were any.
+    Scrub,
+    /// Free the space of the node's deleted and replaced values now.
+    Compact,
     /// Copy the data of the node into its directory for backups. The node keeps serving requests.
     Backup {
         /// The name under which the copy is stored in the directory for backups.
@@ -130,6 +141,9 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
     let change = match command {
         Command::Status => return print_result(json, &client.cluster().await?, show::status),
         Command::Ready => return print_result(json, &client.ready().await?, Clone::clone),
+        Command::OkToStop(args) => return ok_to_stop::run(&client, args, json).await,
+        Command::Scrub => return upkeep::scrub(&client, json).await,
+        Command::Compact => return upkeep::compact(&client, json).await,
         Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
         Command::Backup { name } => {
             client.response_timeout = BACKUP_TIMEOUT;

@@ -11,6 +11,7 @@ mod fuzz;
 mod manual;
 mod museum;
 mod output;
+mod read_back;
 mod real;
 mod record;
 mod replay;
@@ -74,6 +75,11 @@ enum Command {
     /// To restore one node of a running cluster, do not use a backup: start the node with an empty disk, and it fetches its data from the
     /// other nodes. To restore a whole cluster, restore every node before you start any of them.
     Restore(restore::Args),
+    /// Merge the records of a directory that a node has put aside back into its data.
+    ///
+    /// The node must not run. The records keep their vector clocks, so they replace nothing that is newer. But keys that were deleted
+    /// since return, so look at --dry-run first.
+    ReadBack(read_back::Args),
     /// Run one simulated scenario with a seed, for example to reproduce a failure.
     #[command(subcommand)]
     Sim(sim::Command),
@@ -121,6 +127,7 @@ fn main() -> ExitCode {
         Command::Config(command) => config::run(&command),
         Command::Backup(command) => backup::run(&command),
         Command::Restore(args) => restore::run(&args),
+        Command::ReadBack(args) => read_back::run(&args),
         Command::Sim(command) => sim::run(command),
         Command::Real(args) => real::run(&args),
         Command::Replay(args) => replay::run(&args),

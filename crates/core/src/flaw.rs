@@ -142,6 +142,12 @@ flaws! {
         FirstHomesTakenForOnly = "first-homes-taken-for-only",
         /// A new home reports a partition as fetched while records that it has compared are not synced yet.
         FetchCountsUnsynced = "fetch-counts-unsynced",
+        /// A node whose store has lost a range of keys does not fetch them, and replies that they do not exist.
+        GapsIgnored = "gaps-ignored",
+        /// A store keeps the deleted values that damage has uncovered.
+        RemovalsForgotten = "removals-forgotten",
+        /// A node treats any damage like an old copy, and puts all its data aside.
+        DamageCostsEverything = "damage-costs-everything",
     }
 }
 

@@ -123,6 +123,12 @@ pub enum StorageCompletion {
     /// first the number that it has found, because that shows whether something is missing. After that, it sends the
     /// lower number that is durable, for the peers.
     Holds { commits: u64 },
+    /// The store has found damage, and goes on under a new id. It may lack records of `partitions`, or show older versions of
+    /// them. `may_hold_reaped`: it cannot rule out values whose tombstones were reaped.
+    ///
+    /// The driver sends this right after the first `Holds` of each start, until it has saved a state of the cluster that names the
+    /// new id.
+    Damaged { partitions: Vec<Partition>, may_hold_reaped: bool },
 }
 
 impl StorageCompletion {
@@ -139,7 +145,7 @@ impl StorageCompletion {
             | Self::Saved { ticket, .. }
             | Self::Occupied { ticket, .. }
             | Self::Found { ticket, .. } => Some(*ticket),
-            Self::Synced { .. } | Self::SyncFailed | Self::Holds { .. } => None,
+            Self::Synced { .. } | Self::SyncFailed | Self::Holds { .. } | Self::Damaged { .. } => None,
         }
     }
 }

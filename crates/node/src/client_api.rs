@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
@@ -43,6 +44,7 @@ pub(crate) struct ClientApi {
     pub bodies: BodyLimits,
     pub metrics: Metrics,
     pub backups: PathBuf,
+    pub damaged_files: Arc<AtomicU64>,
     pub gate: Arc<Gate>,
     /// The origins of web pages that may change data on this node.
     pub web_origins: Vec<WebOrigin>,

@@ -40,6 +40,9 @@ pub struct RingReport {
     /// The phase of the ring change: `settled`, `copying` or `switching`.
     pub phase: String,
     pub n: u8,
+    /// The lowest `n_val` of a bucket or a bucket type, if any has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lowest_n_val: Option<u8>,
     /// The owner of each partition, in order.
     pub owners: Vec<String>,
     /// The owners after the current ring change.
@@ -74,6 +77,9 @@ pub struct MemberReport {
     pub owns_next: usize,
     /// This is true if the member is known to have saved the current state of the ring.
     pub knows_ring: bool,
+    /// This is true if the member has lost data, and has not reported yet that it has fetched everything again.
+    #[serde(default)]
+    pub recovering: bool,
     /// The progress of this member as a new home that fetches partitions, in the current ring change.
     pub transfers: TransferReport,
 }
@@ -242,6 +248,7 @@ impl ClusterReport {
                 fingerprint: format!("{:016x}", ring.version().fingerprint),
                 phase: ring.phase().map_or("settled", phase_name).to_owned(),
                 n: cluster.n,
+                lowest_n_val: lowest_n_val(cluster),
                 owners: names.all(ring.owners()),
                 next_owners: ring.next_owners().map(|owners| names.all(owners)),
                 homes: (0..ring.partitions()).map(Partition).map(homes).collect(),
@@ -269,6 +276,11 @@ fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
     transfers
 }
 
+fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
+    let of_types = cluster.types.values().map(|it| &it.props);
+    cluster.props.values().chain(of_types).filter_map(|props| props.value.n_val).min()
+}
+
 fn member(
     cluster: &Cluster,
     node: NodeId,
@@ -291,6 +303,7 @@ fn member(
         owns: owned(cluster.ring.owners()),
         owns_next: owned(cluster.ring.next_owners().unwrap_or(cluster.ring.owners())),
         knows_ring: member.progress.seen == cluster.ring.version(),
+        recovering: member.lost.value && member.status.is_active(),
         transfers: transfers.get(&node).copied().unwrap_or_default(),
     }
 }

@@ -90,6 +90,10 @@ pub struct ConfigFile {
     pub peer_queue_max: u32,
     #[serde(default = "number::<{ 64 << 20 }, _>")]
     pub disk_reserve_bytes: u64,
+    #[serde(default = "number::<86_400_000, _>")]
+    pub scrub_interval_ms: u64,
+    #[serde(default = "number::<{ 16 << 20 }, _>")]
+    pub scrub_bytes_per_second: u64,
     pub flight_bytes_max: Option<u64>,
     #[serde(default)]
     pub flight_values: FlightValues,
@@ -163,8 +167,9 @@ pub struct Settings {
     /// The paths in this value are relative to the working directory of the process.
     pub file: ConfigFile,
     pub core: Config,
-    /// Clones share this counter, so it does not start again at zero when a process starts its node again.
+    /// Clones share these counters, so they do not start again at zero when a process starts its node again.
     pub(crate) storage_failures: Arc<AtomicU64>,
+    pub(crate) damaged_files: Arc<AtomicU64>,
     /// Only tests can set this.
     #[doc(hidden)]
     pub planted_bug: Option<PlantedBug>,
@@ -202,7 +207,13 @@ impl Settings {
         let ring = file.ring()?;
         let core = file.core(ring)?;
         core.validate().map_err(|error| error.to_string())?;
-        Ok(Self { file, core, storage_failures: Arc::default(), planted_bug: None })
+        Ok(Self {
+            file,
+            core,
+            storage_failures: Arc::default(),
+            damaged_files: Arc::default(),
+            planted_bug: None,
+        })
     }
 
     /// Returns the configuration file with the defaults of all settings that it omits. The one exception is

@@ -20,6 +20,7 @@ mod connection_limiter;
 mod contact;
 mod counters;
 pub mod degraded;
+mod disk;
 mod endpoint;
 mod events;
 mod flight;
@@ -55,7 +56,7 @@ mod types;
 mod web_origin;
 mod write_timeout;
 
-pub use cartwheel_store::{VerifiedBackup, create_private_directory};
+pub use cartwheel_store::{Novelty, VerifiedBackup, create_private_directory};
 pub use cluster::{
     AdminAnswer, AdminError, BalanceReport, ChangeKind, ChangeReport, ClusterReport, CommitRequest,
     MemberReport, MoveReport, PlanReport, RingReport, TransferReport,
@@ -65,6 +66,7 @@ pub use config::{
     is_provable,
 };
 pub use counters::Counters;
+pub use disk::{DiskReport, RoundReport, Rounds};
 pub use endpoint::Endpoint;
 pub use flight::FlightReport;
 #[doc(hidden)]
@@ -73,7 +75,7 @@ pub use rejections::RejectionReport;
 pub use report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
-pub use restore::{RestoreTarget, restore, verify_backup};
+pub use restore::{RestoreTarget, read_back, restore, verify_backup};
 pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport,
     hash_password,

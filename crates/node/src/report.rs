@@ -9,6 +9,7 @@ use cartwheel_core::BackgroundStatus;
 use cartwheel_store::PartitionStats;
 
 use crate::counters::Counters;
+use crate::disk::DiskReport;
 use crate::flight::FlightReport;
 use crate::peer::Peer;
 use crate::rejections::RejectionReport;
@@ -57,6 +58,9 @@ pub struct Report {
     pub reaped: u64,
     /// `None`: background work is not throttled.
     pub background: Option<BackgroundReport>,
+    /// `None`: the disk hangs, or the node runs a release that does not report it.
+    #[serde(default)]
+    pub disk: Option<DiskReport>,
     pub counters: Counters,
     /// The counters at the beginning of the last minute, for `GET /stats`.
     #[serde(skip)]
@@ -69,6 +73,13 @@ pub struct Report {
     pub certificates: Vec<CertificateReport>,
     #[serde(default)]
     pub strangers: RejectionReport,
+}
+
+impl Report {
+    pub(crate) fn lack_of_data(self) -> Option<String> {
+        let is_fetching = self.recovering + self.fetches > 0;
+        self.held_back.or_else(|| is_fetching.then(|| "the node is still fetching its data".to_owned()))
+    }
 }
 
 /// The limit for background work (hint delivery, anti-entropy, handoff and the deletion of tombstones), which protects

@@ -1,12 +1,14 @@
-//! Restores a backup as a node's data, either to continue the same cluster or to start a new one from its data.
+//! Brings back data while a node is stopped: from a backup, or from a directory that the node has put aside.
 
 use std::path::Path;
 
+use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
-use cartwheel_store::{Identity, Store, VerifiedBackup};
+use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
 
 use crate::config::Settings;
+use crate::start::open_store;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget<'a> {
@@ -43,6 +45,27 @@ pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Res
 /// Reads all of `backup`. `progress` gets the number of records so far. An error says what is missing or damaged.
 pub fn verify_backup(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, String> {
     Store::verify(backup, progress).map_err(|error| error.to_string())
+}
+
+/// Merges the records of the directory `old` that `takes` accepts into the data of the node, which must be stopped. It returns
+/// the number of places that could not be read.
+pub fn read_back(
+    settings: &Settings,
+    old: &Path,
+    takes: impl FnMut(&Key, Novelty) -> bool,
+) -> Result<u64, String> {
+    let data = &settings.file.data;
+    let unstarted = || {
+        format!("{} has no data of a cluster; let the node run for some seconds, and stop it", data.display())
+    };
+    Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
+    let mut store = open_store(settings).map_err(|error| match error {
+        OpenError::InUse { .. } => format!("{error}; stop the node first"),
+        error => error.to_string(),
+    })?;
+    let (cluster, defaults) = (store.cluster.take().ok_or_else(unstarted)?, settings.core.effective_props());
+    let policy = |key: &Key| cluster.effective_props(key, &defaults).policy;
+    store.read_back(old, policy, takes).map_err(|error| error.to_string())
 }
 
 fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarget) -> Result<(), String> {

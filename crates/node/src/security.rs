@@ -15,6 +15,7 @@ mod access;
 mod checks;
 mod file;
 mod gate;
+mod marker;
 mod operators;
 mod password;
 mod policy;

@@ -6,6 +6,7 @@ mod listings;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -69,6 +70,8 @@ impl ClientCall {
 #[derive(Debug)]
 pub(crate) enum NodeRequest {
     Status(oneshot::Sender<Report>),
+    /// A question why the store may lack data that it should have.
+    LackOfData(oneshot::Sender<Option<String>>),
     Cluster(oneshot::Sender<ClusterReport>),
     Admin(OperatorOp, AdminSender),
     PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
@@ -114,6 +117,7 @@ pub(crate) struct Server {
     pub has_logged_ready: bool,
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
+    pub data: PathBuf,
 }
 
 impl Server {
@@ -211,6 +215,7 @@ impl Server {
     fn on_node_request(&mut self, request: NodeRequest) {
         match request {
             NodeRequest::Status(answer) => drop(answer.send(self.report())),
+            NodeRequest::LackOfData(answer) => drop(answer.send(self.report().lack_of_data())),
             NodeRequest::Cluster(answer) => {
                 drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
             }
@@ -297,7 +302,7 @@ impl Server {
             Event::Alive { node } => self.peers.retry_now(*node),
             Event::MemberChanged { node, status } => self.peers.on_status(*node, *status),
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
-            Event::MetadataChanged => self.security.publish(self.node.status().cluster()),
+            Event::MetadataChanged => self.security.publish(self.node.status().cluster(), &self.data),
             _ => {}
         }
         self.events.log(event, |node| self.peers.name(node));
@@ -401,7 +406,8 @@ impl Server {
             minute_ago: self.counters.minute_ago(self.now.monotonic),
             flight: self.flight.report(),
             peers: self.peers.iter().map(PeerReport::of).collect(),
-            // The HTTP API fills in these two fields, because only the tasks that accept connections know them.
+            // The HTTP API fills in these fields, because only its tasks know them, or may wait for the disk.
+            disk: None,
             certificates: Vec::new(),
             strangers: RejectionReport::default(),
         }

@@ -12,7 +12,9 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{Boot, Node, Outbox};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::index;
-use cartwheel_store::{Identity, Indexing, OpenError, SalvageReport, Store, StoreHandle};
+use cartwheel_store::{
+    Identity, Indexing, OpenError, OpenedStore, SalvageReport, ScrubSettings, Store, StoreHandle,
+};
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinError, JoinHandle};
@@ -145,6 +147,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         client_calls,
         node_requests,
         inspector: store.inspector(),
+        damaged_files: Arc::clone(&settings.damaged_files),
         inspecting: Arc::new(Semaphore::new(1)),
         defaults: Defaults { n: settings.core.n },
         node: file.node.clone(),
@@ -302,14 +305,23 @@ async fn open_in_background(
     opened
 }
 
+pub(crate) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
+    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
+    let indexing = Indexing { version: index::INDEXER_VERSION, indexer: index::entries };
+    let opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
+    opened.keep_free(settings.file.disk_reserve_bytes);
+    Ok(opened)
+}
+
 fn open(
     settings: &Settings,
     completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
 ) -> Result<(Boot, StoreHandle), StartError> {
-    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
-    let indexing = Indexing { version: index::INDEXER_VERSION, indexer: index::entries };
-    let mut opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
-    opened.keep_free(settings.file.disk_reserve_bytes);
+    let mut opened = open_store(settings)?;
+    let interval = Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|it| !it.is_zero());
+    opened
+        .scrub_regularly(ScrubSettings { interval, bytes_per_second: settings.file.scrub_bytes_per_second });
+    opened.count_damage_in(Arc::clone(&settings.damaged_files));
     let cluster = opened.cluster.take();
     cluster.as_ref().map_or(Ok(()), |cluster| check_shape(settings, cluster))?;
     if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
@@ -358,7 +370,7 @@ fn server(
     let now = clock.now();
     let node = Node::new(settings.core.clone(), boot.clone(), now, &mut out);
     // Publish users and grants before the node answers its first client.
-    security.publish(node.status().cluster());
+    security.publish(node.status().cluster(), &settings.file.data);
     if let Some(final_status) =
         node.status().cluster().status(settings.core.node).filter(|status| status.is_gone())
     {
@@ -389,6 +401,7 @@ fn server(
         has_logged_ready: false,
         planted_bug: settings.planted_bug,
         security,
+        data: settings.file.data.clone(),
     }
 }
 

@@ -100,9 +100,11 @@ impl Scenario {
         let is_copy = |fault: &Fault| {
             matches!(fault, Fault::RestoreDisk { .. } | Fault::StartCopy { .. } | Fault::CopyBeside { .. })
                 || matches!(fault, Fault::RestoreCluster { back, .. } if !back.is_zero())
+                || matches!(fault, Fault::DamageDisk { what: DiskDamage::Block | DiskDamage::Table, .. })
         };
-        let draws_copies =
-            |nemesis: NemesisSpec| nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside > 0;
+        let draws_copies = |nemesis: NemesisSpec| {
+            nemesis.restore_disk + nemesis.start_copy + nemesis.copy_beside + nemesis.damage_disk > 0
+        };
         self.all_faults().any(is_copy) || self.nemesis.is_some_and(draws_copies)
     }
 }

@@ -58,7 +58,7 @@ fn shrinking_keeps_a_rare_coincidence() {
 /// must be reduced together.
 #[test]
 fn a_cluster_without_fallbacks_is_reduced_as_a_whole() {
-    check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(7), 7, 600);
+    check_shrinking(Flaw::ClaimIgnoresWrap, swarm::scenario(34), 34, 600);
 }
 
 #[test]

@@ -16,16 +16,17 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::database::{Builder, EngineError, KEYSPACES, Keyspace};
+use crate::database::{Builder, EngineError, Gaps, KEYSPACES, Keyspace};
 use crate::disk_space;
 use crate::engine::{self, Engine};
 use crate::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::permissions::create_private_directory;
+use crate::sync::lock;
 
 /// The suffix of a backup that is not complete yet.
 const PARTIAL: &str = ".partial";
-/// The files of a data directory beside its engine. `cluster` may be missing.
-const FILES: [&str; 3] = ["identity", "boot", "cluster"];
+/// The files of a data directory beside its engine. Only the first two always exist.
+const FILES: [&str; 5] = ["identity", "boot", "secured", "cluster", "cluster.copy"];
 /// A backup checks whether it can go on whenever it has copied this many bytes. A single record can be larger.
 const CHECK_INTERVAL_BYTES: usize = 1 << 20;
 
@@ -46,6 +47,8 @@ pub enum BackupError {
     Name { path: PathBuf },
     #[error("cannot copy to {}: less than {free_min} bytes would be left free on its disk", path.display())]
     NoRoom { path: PathBuf, free_min: u64 },
+    #[error("the store is damaged; try again when the node has repaired it")]
+    Damaged,
     #[error("the store is closed, or has failed")]
     Closed,
     #[error("cannot copy to {}: {source}", path.display())]
@@ -83,6 +86,7 @@ impl Engine {
         create_private_directory(partial).map_err(io)?;
         self.copy_files(partial).map_err(io)?;
         let copied = self.copy_keyspaces(&engine::directory(partial)).map_err(|error| match error {
+            _ if self.is_damaged() => BackupError::Damaged,
             _ if self.is_fenced() => BackupError::Closed,
             EngineError::NoRoom => BackupError::NoRoom { path: to.to_owned(), free_min: self.db.free_min() },
             error => BackupError::Engine { path: to.to_owned(), source: Box::new(error) },
@@ -94,9 +98,10 @@ impl Engine {
     }
 
     fn copy_files(&self, to: &Path) -> io::Result<()> {
+        let _unchanged = lock(&self.saved_cluster);
         for name in FILES {
             match copy_file(&self.data_directory().join(name), &to.join(name)) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound && name == "cluster" => {}
+                Err(error) if error.kind() == io::ErrorKind::NotFound && !FILES[..2].contains(&name) => {}
                 copied => copied?,
             }
         }
@@ -109,7 +114,7 @@ impl Engine {
         for keyspace in KEYSPACES {
             self.check_can_continue(to)?;
             let entries = snapshot.iter(keyspace).map(|entry| {
-                let (key, value) = entry?;
+                let (key, value) = entry.inspect_err(|error| _ = self.read_failed(error))?;
                 let bytes = key.len() + value.len();
                 copied.records += u64::from(keyspace == Keyspace::Records);
                 copied.bytes += bytes as u64;
@@ -118,12 +123,14 @@ impl Engine {
                     self.check_can_continue(to)?;
                     bytes_since_check = 0;
                 }
-                Ok((key, value))
+                Ok((key, 1, value))
             });
             copy.add(keyspace, entries)?;
         }
         self.check_can_continue(to)?;
-        copy.finish()?;
+        Gaps::read(self.path()).map_or(Ok(()), |gaps| gaps.write(to))?;
+        let fence = lock(&self.saved_cluster).as_ref().map_or(0, |cluster| cluster.fence);
+        copy.finish()?.secure_removals(fence)?;
         Ok(copied)
     }
 

@@ -6,8 +6,8 @@
 //! | 4 | crc32c of the format byte and the payload, little-endian |
 //! | rest | payload: the state in protobuf ([`cartwheel_wire::encode_cluster`]) |
 //!
-//! A missing or damaged file does not prevent the node from starting. If the store has records, the node treats them as
-//! the remaining data of a damaged store: it asks its peers for the state, and fetches its data again.
+//! The state holds the members, the users and the bucket types, so it is kept twice. If both files are lost and the store has
+//! records, the node asks its peers for the state, and does not trust the records.
 
 use std::fs;
 use std::io;
@@ -17,62 +17,80 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_wire::{decode_cluster, encode_cluster};
 
 use crate::error::OpenError;
-use crate::file_system::{is_unreadable, remove_file, replace};
+use crate::file_system::{is_unreadable, replace};
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 5;
 
-fn path(dir: &Path) -> PathBuf {
-    dir.join("cluster")
+/// Earlier releases write only the first file.
+const FILES: [&str; 2] = ["cluster", "cluster.copy"];
+
+/// Returns `None` if both files are missing or damaged.
+pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
+    let [first, copy] = FILES.map(|name| dir.join(name));
+    Ok(read_file(first)?.or_else(|| read_file(copy).ok().flatten()))
 }
 
 /// Returns `None` if the file is missing or damaged.
-pub fn read(dir: &Path) -> Result<Option<Cluster>, OpenError> {
-    let path = path(dir);
+fn read_file(path: PathBuf) -> Result<Option<Cluster>, OpenError> {
     let bytes = match fs::read(&path) {
         Ok(bytes) => bytes,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) if is_unreadable(&error) => Vec::new(),
         Err(error) => return Err(OpenError::io("read", path)(error)),
     };
-    let is_whole = |crc: &[u8; 4], payload| u32::from_le_bytes(*crc) == checksum(payload);
-    let decoded = match bytes.split_first_chunk::<HEADER_BYTES>() {
-        Some(([FORMAT, crc @ ..], payload)) if is_whole(crc, payload) => {
+    // A later format may have another checksum. If the checksum of this format is right, only the format number is damaged.
+    if let Some(([found, crc @ ..], payload)) = bytes.split_first_chunk::<HEADER_BYTES>()
+        && *found > FORMAT
+        && u32::from_le_bytes(*crc) != checksum(payload)
+    {
+        return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
+    }
+    let log = |reason: &String| tracing::error!(path = %path.display(), reason, "a file with the cluster's state is damaged");
+    Ok(decode(&bytes).inspect_err(log).ok())
+}
+
+fn decode(bytes: &[u8]) -> Result<Cluster, String> {
+    match bytes.split_first_chunk::<HEADER_BYTES>() {
+        Some(([FORMAT, crc @ ..], payload)) if u32::from_le_bytes(*crc) == checksum(payload) => {
             decode_cluster(payload).map_err(|error| error.to_string())
-        }
-        // A later format may have another checksum. If the checksum of this format is right, only the format number is
-        // damaged.
-        Some(([found, crc @ ..], payload)) if *found > FORMAT && !is_whole(crc, payload) => {
-            return Err(OpenError::NewerFormat { path, found: (*found).into(), known: FORMAT.into() });
         }
         Some(_) => Err("it fails its checksum".into()),
         None => Err("it is cut short".into()),
-    };
-    if let Err(reason) = &decoded {
-        let path = path.display();
-        tracing::error!(%path, reason, "the cluster's state is damaged: the node fetches it, and its data, from the others");
     }
-    Ok(decoded.ok())
+}
+
+/// Returns whether there is a state. Unlike [`read`], this fails if a file is damaged, or if only the copy exists.
+pub fn check(dir: &Path) -> Result<bool, OpenError> {
+    let [first, copy] = FILES.map(|name| dir.join(name));
+    for path in [&first, &copy] {
+        if path.exists() && read_file(path.clone())?.is_none() {
+            return Err(OpenError::Damaged { path: path.clone(), reason: "it fails its checksum".into() });
+        }
+    }
+    match first.exists() {
+        false if copy.exists() => Err(OpenError::Damaged { path: first, reason: "it is gone".into() }),
+        exists => Ok(exists),
+    }
+}
+
+/// Checks whether both files hold the same state.
+pub fn are_whole(dir: &Path) -> bool {
+    let [first, copy] = FILES.map(|name| fs::read(dir.join(name)).ok());
+    first == copy && first.is_some_and(|bytes| decode(&bytes).is_ok())
+}
+
+/// Checks whether the first file is gone, or one fails its checksum. The copy may be missing or newer without any damage.
+pub fn has_damage(dir: &Path) -> bool {
+    let [first, copy] = FILES.map(|name| fs::read(dir.join(name)).map(|bytes| decode(&bytes).is_ok()));
+    !first.unwrap_or(false) || !copy.unwrap_or(true)
 }
 
 /// The new state is durable when this returns.
-/// Returns whether the file exists. Unlike [`read`], this fails if it is damaged.
-pub fn check(dir: &Path) -> Result<bool, OpenError> {
-    match (read(dir)?, path(dir).exists()) {
-        (None, true) => Err(OpenError::Damaged { path: path(dir), reason: "it fails its checksum".into() }),
-        (_, exists) => Ok(exists),
-    }
-}
-
 pub fn write(dir: &Path, cluster: &Cluster) -> io::Result<()> {
     let payload = encode_cluster(cluster).map_err(io::Error::other)?;
     let bytes = [&[FORMAT][..], &checksum(&payload).to_le_bytes(), &payload].concat();
-    replace(&path(dir), &bytes)
-}
-
-/// The removal is durable. It is necessary when the data is no longer that of the store which saved it.
-pub fn remove(dir: &Path) -> Result<(), OpenError> {
-    remove_file(&path(dir))
+    FILES.iter().rev().try_for_each(|name| replace(&dir.join(name), &bytes))
 }
 
 fn checksum(payload: &[u8]) -> u32 {

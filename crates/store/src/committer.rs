@@ -15,7 +15,7 @@ use cartwheel_core::Key;
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 
-use self::batch::Batch;
+pub use self::batch::Batch;
 use crate::cancellations::Cancellations;
 use crate::database::EngineError;
 use crate::disk_space::AllowedUpdates;
@@ -168,7 +168,7 @@ impl Committer {
         tracing::error!(%error, updates = updates.len(), "a commit failed; the store refuses everything from now on");
         if error.is_damage() {
             // Otherwise, the next start would not look for the damage, and the same update would fail again.
-            self.engine.db.mark_suspect();
+            self.engine.db.mark_suspect(&[]);
         }
         self.engine.fence();
         self.refuse(updates);

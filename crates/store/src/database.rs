@@ -5,17 +5,23 @@
 //! the tables of all keyspaces, and only then are its journal segments deleted. A generation is flushed as a whole and
 //! in order. So the last batch in the tables of a keyspace tells which part of the journal the keyspace still needs.
 //!
-//! The directory of the database contains the files of the journal, and one directory for each keyspace.
+//! The directory of the database contains the files of the journal, one directory for each keyspace, and the log of
+//! [removals].
 
 mod background;
 mod batch;
+mod compaction;
 mod damaged_tables;
 mod error;
 mod files;
 pub mod format_1;
+mod gaps;
+mod inspection;
 mod memory;
+mod opening;
 mod pacing;
 mod reclaim;
+mod removals;
 mod snapshot;
 mod tables;
 
@@ -24,26 +30,26 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use cartwheel_journal::{DamageReport, Journal};
+use cartwheel_journal::Journal;
 use lsm_tree::{AbstractTree, Slice, Tree};
 
 use self::background::{BackgroundThreads, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
-pub use self::damaged_tables::Gaps;
+pub use self::damaged_tables::Remains;
 pub use self::error::EngineError;
 use self::files::Directory;
+pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
+pub use self::inspection::DiskUsage;
 use self::memory::{ActiveSnapshots, Generation};
 use self::pacing::Slack;
+use self::removals::{Header, Removal, Removals};
 use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot, end_of_prefix};
 pub use self::tables::KeyRange;
-use self::tables::{TableSpan, Tables, add_tables, check_tables};
+use self::tables::{TableSpan, Tables, add_tables};
 use crate::disk_space::{AllowedUpdates, DiskSpace};
-use crate::file_system::sync_directory;
+use crate::file_system::{copy_file, sync_directory};
 use crate::sync::lock;
-
-/// This file exists after a read has found damage. The next start then checks all tables.
-const SUSPECT: &str = "suspect";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -64,11 +70,17 @@ impl Keyspace {
     pub fn name(self) -> &'static str {
         ["records", "hints", "tombstones", "index", "meta"][self as usize]
     }
+
+    pub fn table_name(self, table: u64) -> String {
+        format!("{}/{table}", self.name())
+    }
 }
 
 /// Dropping a database leaves the same state as a crash: everything that is not in the tables is in the journal.
 pub struct Database {
     shared: Arc<DatabaseState>,
+    /// The number of damaged files that were replaced when the database was opened.
+    pub repairs: u64,
     _upkeep: BackgroundThreads,
 }
 
@@ -77,6 +89,11 @@ struct DatabaseState {
     trees: [Tree; KEYSPACES.len()],
     /// The journal, which is locked during each write. It must be locked before all other locks.
     journal: Mutex<Journal<Directory>>,
+    /// The journal holds no batch up to this one.
+    retired: AtomicU64,
+    removals: Removals,
+    /// A thread holds this lock while it writes the log of removals anew.
+    pruning: Mutex<()>,
     view: RwLock<View>,
     snapshots: Arc<ActiveSnapshots>,
     disk_space: DiskSpace,
@@ -103,14 +120,20 @@ impl Builder {
     }
 
     /// Writes `entries`, which must be in the order of their keys, to tables of an empty keyspace. Neither the journal
-    /// nor the memory holds them on the way.
+    /// nor the memory holds them on the way. Each has a key, the number of its batch, and a value.
     pub fn add(
         &mut self,
         keyspace: Keyspace,
-        entries: impl Iterator<Item = Result<(Slice, Slice), EngineError>>,
+        entries: impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>>,
     ) -> Result<(), EngineError> {
-        let entries = entries.map(|entry| entry.map(|(key, value)| (key, 1, Some(value))));
+        let entries = entries.map(|entry| entry.map(|(key, sequence, value)| (key, sequence, Some(value))));
         add_tables(&self.trees[keyspace as usize], TableSpan::Any, &self.slack, entries)
+    }
+
+    /// Takes over the log of removals of the database `from`, whose batches have kept their numbers.
+    pub fn copy_removals(&self, from: &Path) {
+        // Without the log, the repair assumes the worst.
+        drop(copy_file(&from.join(removals::FILE), &self.path.join(removals::FILE)));
     }
 
     /// Completes the database and returns it. It is durable, except for the name of its directory.
@@ -118,72 +141,19 @@ impl Builder {
         let flushed =
             self.trees.iter().filter_map(AbstractTree::get_highest_persisted_seqno).max().unwrap_or(0);
         let journal = Journal::create(Directory::new(&self.path), flushed + 1, salt()?)?;
+        let removals = match Removals::open(&self.path) {
+            Some(copied) => copied.secure(flushed, 0).map(|()| copied),
+            None => Removals::create(&self.path, Header::new(flushed, 0), std::iter::empty()),
+        };
         sync_directory(&self.path)?;
-        Database::start(&self.path, self.trees, self.slack, journal, Generation::default())
+        Database::start(&self.path, self.trees, self.slack, journal, Generation::default(), removals?)
     }
 }
 
 impl Database {
-    /// The caller must handle the damage in the report.
-    pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
-        let files = tables::Caches::default();
-        let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
-        let in_tables = trees.each_ref().map(|tree| tree.get_highest_persisted_seqno().unwrap_or(0));
-        let (recent, mut journal, found) = read_journal(path, in_tables)?;
-        match journal.begin() {
-            // The database can be read, but accepts no writes until there is free space.
-            Err(cartwheel_journal::FileError::NoRoom) => {
-                tracing::error!(path = %path.display(), "no room to begin the journal: nothing can be written");
-            }
-            begun => begun?,
-        }
-        let database = Self::start(path, trees, files.slack, journal, recent)?;
-        database.check_suspect_tables()?;
-        Ok((database, found))
-    }
-
-    /// Checks all tables if an earlier read has found damage. Otherwise, the store would fail again at each read of the
-    /// damaged table.
-    fn check_suspect_tables(&self) -> Result<(), EngineError> {
-        let suspect = self.path().join(SUSPECT);
-        if !suspect.exists() {
-            return Ok(());
-        }
-        tracing::warn!(path = %self.path().display(), "something could not be read before: all tables are read");
-        self.shared.trees.iter().try_for_each(check_tables)?;
-        Ok(fs::remove_file(suspect)?)
-    }
-
-    pub fn mark_suspect(&self) {
-        self.shared.mark_suspect();
-    }
-
-    /// Returns everything that can be read from a database that is damaged or cannot be opened, and a report of the
-    /// damage in its journal. `gaps` counts the damage in the tables of records while they are read.
-    pub fn open_damaged(path: &Path, gaps: &Gaps) -> Result<(Snapshot, DamageReport), EngineError> {
-        let files = tables::Caches::default();
-        let tables = KEYSPACES.map(|keyspace| {
-            let gaps = if keyspace == Keyspace::Records { gaps.clone() } else { Gaps::default() };
-            let tables = damaged_tables::open(&files, &path.join(keyspace.name()), &gaps);
-            Arc::new(Tables::of_damaged(tables, gaps))
-        });
-        let (recent, _, found) = read_journal(path, [0; KEYSPACES.len()])?;
-        let view = View { generations: vec![Arc::new(recent)], tables };
-        Ok((Snapshot::of(&view, &Arc::default()), found))
-    }
-
-    /// Returns the content of a database if all its files have the right checksums. Nothing is written to its journal.
-    pub fn open_checked(path: &Path) -> Result<Snapshot, EngineError> {
-        let files = tables::Caches::default();
-        let trees = try_each(|keyspace| files.open(&path.join(keyspace.name())))?;
-        trees.iter().try_for_each(check_tables)?;
-        let in_tables = trees.each_ref().map(|tree| tree.get_highest_persisted_seqno().unwrap_or(0));
-        let (recent, _, found) = read_journal(path, in_tables)?;
-        if found.is_loss() {
-            return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
-        }
-        let tables = trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
-        Ok(Snapshot::of(&View { generations: vec![Arc::new(recent)], tables }, &Arc::default()))
+    /// Lets the next start check the `tables` with these names, or all tables if there are none.
+    pub fn mark_suspect(&self, tables: &[String]) {
+        self.shared.mark_suspect(tables);
     }
 
     fn start(
@@ -192,12 +162,16 @@ impl Database {
         slack: Slack,
         journal: Journal<Directory>,
         recent: Generation,
+        removals: Removals,
     ) -> Result<Self, EngineError> {
         let tables = trees.each_ref().map(|tree| Arc::new(Tables::of(tree)));
         let shared = Arc::new(DatabaseState {
             path: path.to_owned(),
             trees,
             journal: Mutex::new(journal),
+            retired: AtomicU64::new(0),
+            removals,
+            pruning: Mutex::default(),
             view: RwLock::new(View { generations: vec![Arc::new(recent)], tables }),
             snapshots: Arc::default(),
             disk_space: DiskSpace::new(path.to_owned()),
@@ -206,7 +180,7 @@ impl Database {
             slack,
         });
         let upkeep = BackgroundThreads::start(&shared)?;
-        Ok(Self { shared, _upkeep: upkeep })
+        Ok(Self { shared, repairs: 0, _upkeep: upkeep })
     }
 
     pub fn path(&self) -> &Path {
@@ -255,6 +229,7 @@ impl Database {
         self.shared.wait_for_merges();
         let mut journal = lock(&self.shared.journal);
         let sequence = journal.write(|payload| batch.encode(payload))?;
+        self.shared.removals.add(batch.removals(sequence).collect());
         let active = self.shared.active();
         let mut maps = active.write();
         let before = maps.bytes;
@@ -278,7 +253,10 @@ impl Database {
 
     /// Makes everything durable. After an error, the state of the disk is unknown.
     pub fn sync(&self) -> Result<(), EngineError> {
-        lock(&self.shared.journal).sync()?;
+        let mut journal = lock(&self.shared.journal);
+        journal.sync()?;
+        self.shared.removals.note_synced(journal.last_sequence());
+        drop(journal);
         self.shared.freeze_if_full()
     }
 
@@ -296,9 +274,49 @@ impl Database {
         self.shared.wait_for_flush();
     }
 
-    /// Records that the caller has handled the losses, so that later starts do not report them again.
+    /// Records that the caller has handled the losses, so that later starts do not report them again. The numbers of lost
+    /// batches are used again, so no removal may name them any more.
     pub fn acknowledge_losses(&self) -> Result<(), EngineError> {
+        let last = lock(&self.shared.journal).last_sequence();
+        let _pruning = lock(&self.shared.pruning);
+        self.shared.removals.rewrite(last, |old| old.map(Ok))?;
         Ok(lock(&self.shared.journal).acknowledge_losses()?)
+    }
+
+    /// Makes the removals of all synced batches durable in their log. Call this before the node agrees to reap a tombstone, and
+    /// before it saves a `fence`.
+    pub fn secure_removals(&self, fence: u64) -> Result<(), EngineError> {
+        self.shared.removals.secure(0, fence)
+    }
+
+    /// Checks whether the log of removals names all keys that may have been reaped under `fence`.
+    pub fn removals_cover(&self, fence: u64) -> bool {
+        self.shared.removals.header().fence >= fence
+    }
+
+    /// Returns the keys of the records within `tokens` that had been removed, and that damage has uncovered.
+    pub fn uncovered<'a>(
+        &'a self,
+        tokens: &'a [Tokens],
+    ) -> impl Iterator<Item = Result<Slice, EngineError>> + 'a {
+        let removals =
+            self.shared.removals.entries().filter(|it| gaps::contains(tokens, gaps::token_of(&it.key)));
+        let uncovered = removals.map(|Removal { sequence, key }| {
+            let view = self.shared.view().clone();
+            let recent =
+                view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, key.clone()));
+            let latest = match recent {
+                None => view.tables[Keyspace::Records as usize].latest(&key)?,
+                recent => recent,
+            };
+            Ok(latest.is_some_and(|(written, value)| written < sequence && value.is_some()).then_some(key))
+        });
+        uncovered.filter_map(Result::transpose)
+    }
+
+    /// Notes that a batch has made records smaller by `bytes`.
+    pub fn note_freed(&self, bytes: u64) {
+        self.shared.removals.freed_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
@@ -318,8 +336,8 @@ impl Database {
 }
 
 impl DatabaseState {
-    fn mark_suspect(&self) {
-        if let Err(error) = fs::write(self.path.join(SUSPECT), []) {
+    fn mark_suspect(&self, tables: &[String]) {
+        if let Err(error) = fs::write(self.path.join(opening::SUSPECT), tables.join("\n")) {
             tracing::error!(%error, "the next start will not know that something is damaged");
         }
     }
@@ -335,29 +353,6 @@ impl DatabaseState {
     /// Returns the generation that receives new writes. The caller must have locked the journal to write to it.
     fn active(&self) -> Arc<Generation> {
         Arc::clone(&self.view().generations[0])
-    }
-}
-
-/// Reads the journal into memory, except for the changes that the tables already have. `in_tables` contains the last
-/// batch in the tables of each keyspace.
-fn read_journal(
-    path: &Path,
-    in_tables: [u64; KEYSPACES.len()],
-) -> Result<(Generation, Journal<Directory>, DamageReport), EngineError> {
-    let (recent, mut unreadable) = (Generation::default(), None);
-    let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
-        Some(batch) => {
-            let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
-            recent.write().apply(sequence, batch.into_changes().filter(is_new), None);
-        }
-        None => unreadable = Some(sequence),
-    };
-    let flushed = in_tables.into_iter().max().unwrap_or(0);
-    let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
-    match unreadable {
-        // The checksum of the batch is right, so this is not an ordinary damage of the journal.
-        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is none"))),
-        None => Ok((recent, journal, found)),
     }
 }
 

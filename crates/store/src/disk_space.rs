@@ -56,6 +56,10 @@ impl DiskSpace {
         !has_less_than((self.reserve() / 2).saturating_add(bytes), &self.dir)
     }
 
+    pub fn free_bytes(&self) -> u64 {
+        measure(&self.dir).map_or(0, |disk| disk.free)
+    }
+
     /// Returns `u64::MAX` if the operating system does not report the size.
     pub fn disk_bytes(&self) -> u64 {
         self.disk_bytes.load(Ordering::Relaxed)

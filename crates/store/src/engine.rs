@@ -14,6 +14,7 @@
 mod hint_totals;
 mod index;
 mod recent;
+mod reindex;
 mod scan;
 mod tombstones;
 mod tree_builder;
@@ -23,8 +24,8 @@ use std::fs;
 use std::io;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -35,43 +36,50 @@ use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
-use cartwheel_journal::DamageReport;
 use cartwheel_wire::{decode_key, encode_key, key_fits};
 use lsm_tree::Slice;
 
 use crate::cluster_file;
-use crate::database::{Batch, Builder, Database, EngineError, KEYSPACES, KeyRange, Keyspace, Snapshot};
+use crate::database::{Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Snapshot};
 use crate::error::OpenError;
 use crate::fault::Faults;
 use crate::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
 use crate::record::decode_with_checksum;
+use crate::scrub::Scrub;
+use crate::sync::lock;
 use crate::trees::Trees;
 
 use recent::RecentRecords;
 
-pub use hint_totals::TOTALS as HINT_TOTALS;
-pub use index::{Indexing, MARKER as INDEX_MARKER};
+use hint_totals::TOTALS as HINT_TOTALS;
+pub use index::Indexing;
+use index::MARKER as INDEX_MARKER;
 pub use scan::PartitionStats;
-pub use tombstones::INDEXED as TOMBSTONES_INDEXED;
 pub use tree_builder::TreeBuilder;
 
 const CLUSTER: &str = "cluster";
 const NODE: &str = "node";
 const STORE: &str = "store";
 const COMMITS: &str = "commits";
+/// The id that the last repair has given to the store.
+const REPAIRED: &str = "repaired";
 
 pub struct Engine {
     indexing: Indexing,
     pub db: Database,
-    pub damage_report: DamageReport,
+    /// The number of damaged files that were found.
+    pub damages: Mutex<Arc<AtomicU64>>,
     commits: AtomicU64,
     fenced: AtomicBool,
     damaged: AtomicBool,
     /// The trees are set as soon as the ring is known.
     trees: OnceLock<Trees>,
     recent: RecentRecords,
+    /// The state in the files of the cluster. It is locked while they change.
+    pub saved_cluster: Mutex<Option<Arc<Cluster>>>,
+    pub scrub: Scrub,
     pub faults: Faults,
     /// This is the last field, so that the directory is released only after the database is closed.
     _lock: DirectoryLock,
@@ -92,6 +100,23 @@ pub struct RecordChange {
 impl RecordChange {
     pub fn is_needed(&self) -> bool {
         self.is_damaged || self.before != self.now
+    }
+
+    /// Estimates the bytes that a delete, a reaping, a handoff or a far smaller value has freed. Ordinary merges keep up with other writes.
+    fn freed_bytes(&self) -> u64 {
+        /// The size of a small record with its entries in the indexes.
+        const RECORD_BYTES: u64 = 100;
+        match (&self.before, &self.now) {
+            (Some(before), None) => {
+                before.siblings.value_bytes() + RECORD_BYTES + 2 * self.key.key().len() as u64
+            }
+            (Some(before), Some(now)) if !now.siblings.is_found() => before.siblings.value_bytes(),
+            (Some(before), Some(now)) => {
+                let (before, now) = (before.siblings.value_bytes(), now.siblings.value_bytes());
+                if now < before / 8 { before - now } else { 0 }
+            }
+            (None, _) => 0,
+        }
     }
 }
 
@@ -116,11 +141,12 @@ pub fn exists(dir: &Path) -> Result<bool, OpenError> {
     }
 }
 
-/// After a crash, the engine is either complete or missing.
-pub fn create(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
+/// After a crash, the engine is either complete or missing. It has `gaps` if it takes the place of a lost one.
+pub fn create(dir: &Path, identity: &Identity, store: StoreId, gaps: Option<Gaps>) -> Result<(), OpenError> {
     let (path, temporary) = (directory(dir), new_directory(dir));
     remove_directory(&temporary).map_err(OpenError::io("remove", &temporary))?;
     initialize(&temporary, identity, store).map_err(OpenError::engine(&temporary))?;
+    gaps.map_or(Ok(()), |gaps| gaps.write(&temporary)).map_err(OpenError::engine(&temporary))?;
     fs::rename(&temporary, &path).map_err(OpenError::io("create", &path))?;
     sync_directory(dir).map_err(OpenError::io("sync", dir))
 }
@@ -139,7 +165,7 @@ pub fn change_owner(dir: &Path, identity: &Identity, store: StoreId) -> Result<(
     write().map_err(OpenError::engine(&path))
 }
 
-pub fn initial_entries(identity: &Identity, store: StoreId) -> Batch {
+fn initial_entries(identity: &Identity, store: StoreId) -> Batch {
     let mut batch = owner_entries(identity, store);
     batch.insert(Keyspace::Meta, COMMITS, 0_u64.to_be_bytes());
     batch
@@ -156,21 +182,27 @@ fn owner_entries(identity: &Identity, store: StoreId) -> Batch {
 impl Engine {
     pub fn open(dir: &Path, lock: DirectoryLock, indexing: Indexing) -> Result<Self, OpenError> {
         let path = directory(dir);
-        let (db, damage_report) = Database::open(&path).map_err(OpenError::engine(&path))?;
+        let (db, found) = Database::open(&path).map_err(OpenError::engine(&path))?;
+        if found.torn.is_some() && !found.is_loss() {
+            tracing::info!(engine = %path.display(), %found, "cut off what was being written last");
+        }
         let mut engine = Self {
             indexing,
+            damages: Mutex::new(Arc::new(AtomicU64::new(db.repairs))),
             db,
-            damage_report,
             commits: AtomicU64::new(0),
             fenced: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
             trees: OnceLock::new(),
             recent: RecentRecords::default(),
+            saved_cluster: Mutex::default(),
+            scrub: Scrub::default(),
             faults: Faults::default(),
             _lock: lock,
         };
         engine.commits = match engine.meta_number(COMMITS) {
-            Err(_) if engine.damage_report.is_loss() => AtomicU64::new(0),
+            // The core takes a store without commits for an empty one.
+            Err(_) if Gaps::read(&path).is_some_and(|gaps| !gaps.is_repaired) => AtomicU64::new(1),
             commits => AtomicU64::new(commits?),
         };
         Ok(engine)
@@ -182,11 +214,17 @@ impl Engine {
         Ok((identity, StoreId(self.meta_number(STORE)?)))
     }
 
-    /// Writes the owner durably, with the number of commits, which can be missing after the journal has lost batches.
+    /// Writes the owner of a repaired store durably, with the number of commits, which can be missing after the journal has lost batches.
     pub fn set_owner(&self, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
         let mut batch = owner_entries(identity, store);
         batch.insert(Keyspace::Meta, COMMITS, self.commits().to_be_bytes());
+        batch.insert(Keyspace::Meta, REPAIRED, store.0.to_be_bytes());
         self.db.write(batch).map_err(OpenError::engine(self.path()))
+    }
+
+    /// Checks whether `store` has its id from a repair of which the core has not taken over the result yet.
+    pub fn is_repair_open(&self, store: StoreId, saved: &Cluster) -> bool {
+        self.meta_number(REPAIRED).is_ok_and(|repaired| repaired == store.0) && !names_store(saved, store)
     }
 
     fn meta(&self, name: &'static str) -> Result<Slice, OpenError> {
@@ -214,12 +252,26 @@ impl Engine {
     }
 
     /// The new state is durable when this returns.
-    pub fn save_cluster(&self, cluster: &Cluster) -> Result<(), StorageError> {
+    pub fn save_cluster(&self, cluster: &Arc<Cluster>) -> Result<(), StorageError> {
         self.check_not_fenced()?;
+        if let Err(error) = self.db.secure_removals(cluster.fence) {
+            tracing::warn!(%error, "the log of removals cannot be written, so this node agrees to reap nothing");
+        }
+        let mut saved = lock(&self.saved_cluster);
         cluster_file::write(self.data_directory(), cluster).map_err(|error| {
             tracing::error!(%error, "the cluster's state cannot be kept");
             StorageError::Failed
-        })
+        })?;
+        *saved = Some(Arc::clone(cluster));
+        let is_named = |(_, store)| names_store(cluster, store);
+        if Gaps::read(self.path()).is_some() && self.identity().is_ok_and(is_named) {
+            Gaps::remove(self.path()).map_err(|_| StorageError::Failed)?;
+        }
+        Ok(())
+    }
+
+    pub fn count_damage(&self, files: u64) {
+        lock(&self.damages).fetch_add(files, Ordering::Relaxed);
     }
 
     /// Returns the number of commits since the engine was created.
@@ -236,16 +288,25 @@ impl Engine {
         self.fenced.store(true, Ordering::SeqCst);
     }
 
-    /// A damaged block contains more than one key. So the store refuses all requests from now on, until the engine
-    /// has been [salvaged](crate::salvage).
-    fn read_failed(&self, error: &EngineError) -> StorageError {
-        tracing::error!(%error, "the storage engine cannot read");
-        if error.is_damage() {
-            self.db.mark_suspect();
-            self.damaged.store(true, Ordering::SeqCst);
-            self.fence();
+    /// After damage, the scrub finds the table while the store serves its other keys. Without one, the store fails at once.
+    pub fn read_failed(&self, error: &EngineError) -> StorageError {
+        let is_gone = matches!(error, EngineError::Io(error) if error.kind() == io::ErrorKind::NotFound);
+        if !error.is_damage() && !is_gone {
+            tracing::error!(%error, "the storage engine cannot read");
+        } else if !self.damaged.swap(true, Ordering::SeqCst) {
+            tracing::error!(%error, "the storage engine cannot read");
+            self.db.mark_suspect(&[]);
+            if !self.scrub.report_damage() {
+                self.fence();
+            }
         }
         StorageError::Failed
+    }
+
+    /// Refuses all requests from now on, because the store must be opened again to be repaired.
+    pub fn fail_for_damage(&self) {
+        self.damaged.store(true, Ordering::SeqCst);
+        self.fence();
     }
 
     pub fn is_damaged(&self) -> bool {
@@ -328,6 +389,7 @@ impl Engine {
         batch.insert(Keyspace::Meta, INDEX_MARKER, self.indexing.marker(commits));
         self.faults.commit()?;
         self.db.commit(batch)?;
+        self.db.note_freed(changes.values().map(RecordChange::freed_bytes).sum());
         self.recent.note_commit(changes.values());
         self.commits.store(commits, Ordering::SeqCst);
         if let Some(trees) = self.trees.get() {
@@ -388,6 +450,11 @@ impl Engine {
         self.faults.sync()?;
         self.db.sync()
     }
+}
+
+/// The core names a repaired store in the state only together with the fact that it has to fetch data.
+fn names_store(cluster: &Cluster, store: StoreId) -> bool {
+    cluster.members.values().any(|member| member.boots.contains_key(&store))
 }
 
 fn commits_in(snapshot: &Snapshot) -> Result<u64, EngineError> {
@@ -458,14 +525,6 @@ fn decode_hint(home: NodeId, disk_key: &[u8], encoded: Option<Slice>) -> Option<
     };
     let record = decode_or_log(&key, disk_key, &copy_encoded(&encoded)).ok()?;
     Some((key, record.siblings))
-}
-
-/// Adds all entries of a stored record to the index of hints. A damaged record has none, because it cannot be delivered
-/// to any home.
-pub fn index_hints(batch: &mut Batch, disk_key: &[u8], encoded: Slice) {
-    for home in decode_stored(disk_key, encoded).map(|(_, record)| record.hints).unwrap_or_default() {
-        batch.insert(Keyspace::Hints, hint_key(home, disk_key), []);
-    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,12 @@ pub const TEMPORARY: &str = ".tmp";
 /// of a file's blocks.
 const UNREADABLE: [i32; 4] = [5, 61, 74, 117];
 
+/// The flag with which a file bypasses the page cache, where there is one.
+#[cfg(target_os = "linux")]
+pub const DIRECT_IO: i32 = rustix::fs::OFlags::DIRECT.bits().cast_signed();
+#[cfg(not(target_os = "linux"))]
+pub const DIRECT_IO: i32 = 0;
+
 pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

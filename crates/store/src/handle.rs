@@ -1,19 +1,23 @@
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 use std::sync::mpsc::{self, SendError, Sender};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 
+use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 
 use crate::backup::{Backup, BackupError};
 use crate::boot::BootFile;
 use crate::cancellations::Cancellations;
 use crate::committer::{Committer, QueuedUpdate};
+use crate::database::{DiskUsage, Gaps};
 use crate::engine::{Engine, PartitionStats, TreeBuilder};
 use crate::error::CloseError;
 use crate::open::OpenedStore;
 use crate::reader;
+use crate::scrub::{self, ScrubProgress};
 use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
@@ -52,6 +56,21 @@ impl Inspector {
     pub fn back_up(&self, to: &Path) -> Result<Backup, BackupError> {
         self.0.upgrade().ok_or(BackupError::Closed)?.back_up(to)
     }
+
+    /// Returns `None` if the store is closed, like the following functions.
+    pub fn health(&self) -> Option<(DiskUsage, ScrubProgress)> {
+        self.0.upgrade().map(|engine| (engine.db.usage(), engine.scrub.progress()))
+    }
+
+    /// Begins a scrub, and returns its number. A store that is run step by step has no thread for it.
+    pub fn scrub(&self) -> Option<u64> {
+        self.0.upgrade().map(|engine| engine.scrub.request())
+    }
+
+    /// Begins to drop all values that were deleted or replaced, and returns the number of this compaction.
+    pub fn compact(&self) -> Option<u64> {
+        self.0.upgrade().map(|engine| engine.db.request_compaction())
+    }
 }
 
 struct Queues {
@@ -78,6 +97,11 @@ impl OpenedStore {
         completions: impl Fn(Vec<StorageCompletion>) + Send + Sync + 'static,
     ) -> io::Result<StoreHandle> {
         let (mut handle, states) = StoreHandle::create(self, partitions, Arc::new(completions));
+        let (engine, boot, completions) =
+            (Arc::clone(&handle.engine), handle.boot, Arc::clone(&handle.completions));
+        engine.scrub.expect_thread();
+        let scrub = move || scrub::run(&engine, &boot, &completions);
+        handle.threads.push(thread::Builder::new().name("store-scrub".into()).spawn(scrub)?);
         for state in states {
             let thread = thread::Builder::new().name(state.name.into()).spawn(move || state.run())?;
             // The handle exists before the first thread. If a thread cannot be started, dropping the handle ends the
@@ -111,7 +135,8 @@ impl StoreHandle {
         engine.create_trees(partitions);
         let (found, durable) = (engine.commits(), engine.durable_commits());
         let at_start = [found, durable].map(|commits| StorageCompletion::Holds { commits });
-        completions(at_start.into_iter().take(if found == durable { 1 } else { 2 }).collect());
+        let damage = Gaps::read(engine.path()).map(|gaps| report_gaps(&gaps, partitions));
+        completions(at_start.into_iter().take(if found == durable { 1 } else { 2 }).chain(damage).collect());
         let (updates, to_apply) = mpsc::channel();
         let (reads, to_read) = mpsc::channel();
         let (scans, to_scan) = mpsc::channel();
@@ -216,6 +241,7 @@ impl StoreHandle {
     /// Closes the queues, and waits until the workers have emptied them.
     fn join(&mut self) -> Result<(), CloseError> {
         self.queues = None;
+        self.engine.scrub.close();
         self.stepped.iter().for_each(Worker::finish);
         if let Some(wake) = &self.wake {
             wake();
@@ -233,6 +259,16 @@ impl Drop for StoreHandle {
             // If a thread has panicked, it has already reported that.
             let _ = self.join();
         }
+    }
+}
+
+fn report_gaps(Gaps { tokens, may_hold_reaped, .. }: &Gaps, partitions: u32) -> StorageCompletion {
+    let of = |token: &u64| Token(*token).partition(partitions).0;
+    let lacking: BTreeSet<u32> =
+        tokens.iter().flat_map(|range| of(range.start())..=of(range.end())).collect();
+    StorageCompletion::Damaged {
+        partitions: lacking.into_iter().map(Partition).collect(),
+        may_hold_reaped: *may_hold_reaped,
     }
 }
 

@@ -8,7 +8,7 @@ use crate::state_file::StateFile;
 const NAME_BYTES_MAX: usize = 255;
 
 const COMMENT: &str =
-    "Whose data this directory holds. Written by Cartwheel; if it is edited, the store gets a new id.";
+    "Whose data this directory holds. Written by Cartwheel; if it is edited, the store writes it anew.";
 
 /// The owner of a data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,8 +8,8 @@
 //! | `LOCK` | locked while a process has the directory open |
 //! | `identity` | the owner of the data (cluster, node and store id), and the format |
 //! | `boot` | the boot number, the first boot since which every stop was clean, and whether the last stop was clean |
-//! | `cluster` | the last cluster state that this node saved |
-//! | `engine/` | a journal, and tables of the keyspaces `records`, `hints`, `tombstones`, `index`, `meta` |
+//! | `cluster`, `cluster.copy` | the last cluster state that this node saved |
+//! | `engine/` | a journal, a log of removals, and tables of the keyspaces `records`, `hints`, `tombstones`, `index`, `meta` |
 //!
 //! [`Store::open`] checks all this, raises the boot number, and returns an [`OpenedStore`] with everything that the core's
 //! `Boot` needs. [`OpenedStore::start`] starts the threads; after [`OpenedStore::start_stepped`], the caller runs the workers
@@ -44,10 +44,13 @@ mod identity;
 mod lock;
 mod open;
 mod permissions;
+mod read_back;
 mod reader;
 mod record;
+mod repair;
 mod restore;
 mod salvage;
+mod scrub;
 mod state_file;
 mod sync;
 mod trees;
@@ -58,7 +61,7 @@ mod yielding;
 
 pub use backup::{Backup, BackupError};
 pub use committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX};
-pub use database::EngineError;
+pub use database::{DiskUsage, EngineError};
 pub use engine::{Indexing, PartitionStats};
 pub use error::{CloseError, OpenError};
 #[doc(hidden)]
@@ -67,7 +70,9 @@ pub use handle::{Inspector, StoreHandle};
 pub use identity::Identity;
 pub use open::{OpenedStore, Store};
 pub use permissions::create_private_directory;
+pub use read_back::{Novelty, ReadBackError};
 pub use restore::RestoreError;
 pub use salvage::SalvageReport;
+pub use scrub::{ScrubProgress, ScrubSettings};
 pub use verify::VerifiedBackup;
 pub use worker::{Step, Worker};

@@ -4,6 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use cartwheel_core::id::{NodeId, StoreId};
@@ -12,6 +13,7 @@ use cartwheel_core::replica::HintTotal;
 
 use crate::boot::BootFile;
 use crate::cluster_file;
+use crate::database::{ALL_TOKENS, Gaps, Keyspace};
 use crate::engine::{self, Engine, Indexing};
 use crate::error::OpenError;
 use crate::fault::Faults;
@@ -19,7 +21,11 @@ use crate::file_system::{self, TEMPORARY, parent_of, sync_directory};
 use crate::identity::Identity;
 use crate::lock::{DirectoryLock, LOCK_FILE};
 use crate::permissions::{create_private_directory, restrict_access};
+use crate::repair::{Witnesses, check_and_repair};
+use crate::restore;
 use crate::salvage;
+use crate::scrub::ScrubSettings;
+use crate::sync::lock;
 use crate::upgrade::upgrade;
 
 /// The maximum time until a closed store has released its directory. A backup that ends early first deletes its copy.
@@ -39,7 +45,7 @@ pub struct OpenedStore {
     /// The first boot since which every stop was clean. After a crash, this is `number` itself.
     pub continuous_since: u64,
     pub hint_totals: Vec<(NodeId, HintTotal)>,
-    /// The last cluster state that was saved. It is `None` on a new disk, and after a loss of data.
+    /// The last cluster state that was saved. It is `None` on a new disk, and if both of its files are lost.
     pub cluster: Option<Cluster>,
     pub(crate) engine: Arc<Engine>,
     pub(crate) boot: BootFile,
@@ -50,7 +56,7 @@ impl Store {
     /// nothing else has changed.
     ///
     /// A directory that has lost data (its engine, its boot file, or durable commits) gets a new store id, and the
-    /// store logs a warning. The node must not treat such a directory as the store that it was.
+    /// store logs a warning. When it starts, it tells the core which partitions are concerned.
     pub fn open(dir: &Path, identity: &Identity) -> Result<OpenedStore, OpenError> {
         Self::open_indexed(dir, identity, Indexing::default())
     }
@@ -66,18 +72,23 @@ impl Store {
         prepare(dir)?;
         let (lock, known) = take_over(dir, identity)?;
         restrict_access(dir);
-        let boot = or_if_damaged(BootFile::read(dir), None)?;
-        let (engine, store) = match known {
-            Some(store) if engine::exists(dir)? => {
-                let engine = Engine::open(dir, lock, indexing)?;
-                let store = check_for_loss(dir, identity, &engine, store, boot)?;
-                (engine, store)
-            }
-            known => {
-                let store = create(dir, identity, known.is_some())?;
-                (Engine::open(dir, lock, indexing)?, store)
-            }
+        let boot = unless_damaged(BootFile::read(dir))?;
+        let cluster = cluster_file::read(dir)?;
+        let (engine, store) = if engine::exists(dir)? {
+            let (engine, cluster) = (Engine::open(dir, lock, indexing)?, cluster.as_ref());
+            let store = check_and_repair(&engine, identity, &Witnesses { store: known, boot, cluster })?;
+            (engine, store)
+        } else {
+            let store = create(dir, identity, cluster.is_some())?;
+            (Engine::open(dir, lock, indexing)?, store)
         };
+        if engine.db.needs_reindex() {
+            let rebuilt = engine.rebuild_indexes(&[ALL_TOKENS]).and_then(|()| engine.db.finish_reindex());
+            rebuilt.map_err(OpenError::engine(engine.path()))?;
+        }
+        if let Some(cluster) = &cluster {
+            adopt_cluster(&engine, cluster);
+        }
         let boot = BootFile::next_boot(boot, store, engine.durable_commits());
         boot.write(dir)?;
         let BootFile { number, continuous_since, .. } = boot;
@@ -86,13 +97,7 @@ impl Store {
             true => OpenError::Blocks { path: engine.path().to_owned() },
             false => engine.damage_error("its hints cannot be read".into()),
         };
-        if engine.damage_report.is_loss()
-            && let Err(error) = engine.db.acknowledge_losses()
-        {
-            tracing::warn!(%error, "the next start will take this store for one that lost data once more");
-        }
         let hint_totals = engine.hint_totals().map_err(unreadable)?;
-        let cluster = cluster_file::read(dir)?;
         engine.complete_tombstones();
         engine.complete_index()?;
         let engine = Arc::new(engine);
@@ -121,7 +126,7 @@ impl Store {
             return Ok(aside);
         }
         let mut names = data_files(dir)?;
-        // Without its engine, the rest counts as a store that has lost its data, if it still has its identity.
+        // Without its engine, the rest counts as a store that has lost its data, as long as it has its identity.
         names.sort_by_key(|name| (name != "engine", name == "identity"));
         let aside = file_system::first_free(|number| dir.join(format!("{OLD_PREFIX}{number}")));
         create_durably(&aside)?;
@@ -135,6 +140,17 @@ impl OpenedStore {
     /// nothing. It still accepts deletes while at least half of `bytes` is free. The default, 0, switches the check off.
     pub fn keep_free(&self, bytes: u64) {
         self.engine.db.disk_space().keep_free(bytes);
+    }
+
+    /// Without this, the store is scrubbed only on request.
+    pub fn scrub_regularly(&self, settings: ScrubSettings) {
+        self.engine.scrub.configure(settings);
+    }
+
+    /// Adds the damaged files that the store has found, and will find, to `total`. That can outlive the store.
+    pub fn count_damage_in(&self, total: Arc<AtomicU64>) {
+        let found = std::mem::replace(&mut *lock(&self.engine.damages), total);
+        self.engine.count_damage(found.load(Ordering::Relaxed));
     }
 
     /// Lets a test change the entries of one keyspace. The other keyspaces stay unchanged.
@@ -157,25 +173,26 @@ impl OpenedStore {
 }
 
 /// Locks `dir`, completes an interrupted salvage, checks that the data belongs to `identity`, and upgrades it. The function
-/// returns the lock, and the store id if there is an identity file.
+/// returns the lock, and the store id if the identity file can be read.
 pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
     let lock = DirectoryLock::acquire(dir)?;
     salvage::complete_interrupted(dir)?;
-    // A damaged file still shows that there was a store, so it counts as that of `identity`. The engine also contains the
-    // identity of its owner.
-    let known = or_if_damaged(Identity::read(dir), Some((identity.clone(), StoreId(0))))?;
-    let Some((found, store)) = known else { return Ok((lock, None)) };
-    identity.check_owner(&found, &Identity::path(dir))?;
-    upgrade(dir, identity, store)?;
-    Ok((lock, Some(store)))
+    // The engine also contains the identity of its owner.
+    let known = unless_damaged(Identity::read(dir))?;
+    if let Some((found, _)) = &known {
+        identity.check_owner(found, &Identity::path(dir))?;
+    }
+    let store = known.map(|(_, store)| store);
+    upgrade(dir, identity, store.unwrap_or(StoreId(0)))?;
+    Ok((lock, store))
 }
 
-/// Logs the damage of a file, and returns `instead`.
-fn or_if_damaged<T>(read: Result<Option<T>, OpenError>, instead: Option<T>) -> Result<Option<T>, OpenError> {
+/// Logs the damage of a file, which then counts as missing.
+fn unless_damaged<T>(read: Result<Option<T>, OpenError>) -> Result<Option<T>, OpenError> {
     match read {
         Err(error @ OpenError::Damaged { .. }) => {
             tracing::error!(%error, "a file beside the engine is unusable");
-            Ok(instead)
+            Ok(None)
         }
         read => read,
     }
@@ -191,13 +208,14 @@ fn create_durably(dir: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-/// Creates `dir` if it is missing. It refuses a directory that contains files but no identity file.
+/// Creates `dir` if it is missing. It refuses a directory that contains files, but neither an identity file nor an engine.
 fn prepare(dir: &Path) -> Result<(), OpenError> {
     if dir.exists() && !dir.is_dir() {
         return Err(OpenError::NotADirectory { path: dir.to_owned() });
     }
     create_durably(dir).map_err(OpenError::io("create", dir))?;
-    if Identity::path(dir).exists() {
+    let has_engine = engine::directory(dir).join(Keyspace::Records.name()).is_dir();
+    if Identity::path(dir).exists() || (has_engine && !dir.join(restore::PARTIAL).exists()) {
         return Ok(());
     }
     match data_files(dir).map_err(OpenError::io("list", dir))?.first() {
@@ -221,69 +239,28 @@ pub fn data_files(dir: &Path) -> io::Result<Vec<OsString>> {
 }
 
 /// Creates an empty engine. The identity file is written first: it marks the directory as one of Cartwheel's, even if a
-/// crash prevents the following steps.
-fn create(dir: &Path, identity: &Identity, had_identity: bool) -> Result<StoreId, OpenError> {
-    let store = new_store_id()?;
-    // A store that has lost its data must not keep the cluster state: the node has to ask its peers for the state, and
-    // to recover the lost records.
-    cluster_file::remove(dir)?;
-    if had_identity {
-        warn_of_loss(dir, store, "its engine data is gone");
+/// crash prevents the following steps. A node that `knows_cluster` has had an engine before.
+fn create(dir: &Path, identity: &Identity, knows_cluster: bool) -> Result<StoreId, OpenError> {
+    let store = StoreId(getrandom::u64()?);
+    if knows_cluster {
+        let (dir, loss) = (dir.display(), "its engine data is gone");
+        tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it goes on as a new store");
     }
     identity.write(dir, store)?;
-    engine::create(dir, identity, store)?;
+    let gaps = Gaps { tokens: vec![ALL_TOKENS], may_hold_reaped: false, is_repaired: true };
+    engine::create(dir, identity, store, knows_cluster.then_some(gaps))?;
     Ok(store)
 }
 
-/// Checks whether the engine is still complete and belongs to `store`. If the identity file, the engine and the boot file
-/// show that the directory is not in the state in which the store left it, the data gets a new store id. The function
-/// returns the id.
-fn check_for_loss(
-    dir: &Path,
-    identity: &Identity,
-    engine: &Engine,
-    store: StoreId,
-    boot: Option<BootFile>,
-) -> Result<StoreId, OpenError> {
-    let found = &engine.damage_report;
-    let loss = if found.is_loss() {
-        tracing::error!(engine = %engine.path().display(), %found, "the journal is damaged");
-        Some("batches of its journal that were durable cannot be read")
-    } else {
-        if found.torn.is_some() {
-            tracing::info!(engine = %engine.path().display(), %found, "cut off what was being written last");
-        }
-        let (owner, of_engine) = engine.identity()?;
-        identity.check_owner(&owner, engine.path())?;
-        match boot {
-            None => Some("its boot file is gone"),
-            _ if store != of_engine => Some("its engine data is another store's"),
-            Some(boot) if store != boot.store => Some("its boot file is another store's"),
-            Some(boot) if engine.commits() < boot.commits => {
-                Some("its engine lost commits that were durable")
-            }
-            Some(_) => None,
-        }
-    };
-    let Some(loss) = loss else { return Ok(store) };
-    // The following writes can free the damaged part of the journal, and then it does not show the loss any more. But as
-    // long as the boot file is missing, each start treats the directory as one that has lost data, and does all this
-    // again. `open` writes the file after the last step.
-    BootFile::remove(dir)?;
-    let store = new_store_id()?;
-    warn_of_loss(dir, store, loss);
-    cluster_file::remove(dir)?;
-    engine.set_owner(identity, store)?;
-    engine.rebuild_indexes().map_err(OpenError::engine(engine.path()))?;
-    identity.write(dir, store)?;
-    Ok(store)
-}
-
-fn warn_of_loss(dir: &Path, store: StoreId, loss: &'static str) {
-    let dir = dir.display();
-    tracing::warn!(%dir, store = store.0, loss, "the data directory lost data; it goes on as a new store");
-}
-
-fn new_store_id() -> Result<StoreId, OpenError> {
-    Ok(StoreId(getrandom::u64()?))
+/// Lets the log of removals name the fence of `cluster`, and replaces a copy of the state that is missing or damaged. The store
+/// works without both, so a full disk does not keep it from opening.
+fn adopt_cluster(engine: &Engine, cluster: &Cluster) {
+    let dir = engine.data_directory();
+    *lock(&engine.saved_cluster) = Some(Arc::new(cluster.clone()));
+    engine.count_damage(u64::from(cluster_file::has_damage(dir)));
+    let secured = engine.db.secure_removals(cluster.fence);
+    let copied = if cluster_file::are_whole(dir) { Ok(()) } else { cluster_file::write(dir, cluster) };
+    if let Err(error) = secured.and(copied.map_err(Into::into)) {
+        tracing::warn!(%error, "the store is less safe from damage until the cluster's state is saved again");
+    }
 }

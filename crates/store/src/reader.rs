@@ -25,8 +25,8 @@ pub fn execute_batch(
     {
         done.push(execute(engine, next));
     }
-    if engine.is_damaged() {
-        // The node cannot continue with this store. The next start salvages everything that can be read.
+    if engine.is_damaged() && engine.is_fenced() {
+        // The next start repairs the store.
         done.push(StorageCompletion::SyncFailed);
     }
     completions(done);

@@ -16,7 +16,7 @@ use crate::open::{Store, data_files};
 use crate::permissions::create_private_directory;
 use crate::upgrade::upgrade;
 
-const PARTIAL: &str = "restore.partial";
+pub const PARTIAL: &str = "restore.partial";
 
 /// After each of these errors, the data directory contains nothing new.
 #[derive(Debug, Error)]

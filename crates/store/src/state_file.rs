@@ -2,7 +2,7 @@
 //! at the end a checksum of everything before it.
 //!
 //! The checksum protects against bit rot and manual edits: a changed digit of a boot number, for example, must not stay
-//! undetected. If a file is damaged, the store gets a new id.
+//! undetected.
 
 use std::fmt::Write;
 use std::fs;

@@ -84,7 +84,7 @@ impl WorkerState {
 /// that a thread does not try again before the next request.
 fn build_trees(builder: &mut TreeBuilder, engine: &Engine, completions: &Completions) -> bool {
     let result = builder.step(engine, TREE_RECORDS_PER_STEP);
-    if result.is_err() && engine.is_damaged() {
+    if result.is_err() && engine.is_damaged() && engine.is_fenced() {
         completions(vec![StorageCompletion::SyncFailed]);
     }
     builder.is_idle = !result.unwrap_or(false);

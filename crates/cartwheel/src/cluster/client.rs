@@ -38,6 +38,18 @@ pub struct Client {
     advice: &'static str,
 }
 
+/// Repeats `request` while the node says that it opens its store, which it does after it has found damage.
+pub async fn patiently<T>(request: impl AsyncFn() -> Result<T, String>) -> Result<T, String> {
+    let (mut result, mut attempts) = (request().await, 0..150);
+    if result.as_ref().is_err_and(|error| error.contains("degraded: ") || error.contains("opens its store")) {
+        while result.is_err() && attempts.next().is_some() {
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+            result = request().await;
+        }
+    }
+    result
+}
+
 /// If the command fails, this prints the reason, which is one line.
 pub fn run_command(command: impl Future<Output = Result<ExitCode, String>>) -> ExitCode {
     match tokio::runtime::Builder::new_current_thread().enable_all().build() {

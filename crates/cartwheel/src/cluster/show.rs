@@ -54,7 +54,13 @@ pub fn headline(cluster: &ClusterReport) -> String {
     let TransferReport { all, done } = cluster.transfers;
     let progress = if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") };
     let shape = format!("{} partitions, n = {n}", owners.len());
-    format!("cluster {name}, as {node} sees it: epoch {epoch} ({short}), {phase}{progress}; {shape}")
+    let recovering: Vec<&str> =
+        cluster.members.iter().filter(|it| it.recovering).map(|it| it.name.as_str()).collect();
+    let state = match phase.as_str() {
+        "settled" if !recovering.is_empty() => format!("recovering the data of {}", recovering.join(" ")),
+        _ => format!("{phase}{progress}"),
+    };
+    format!("cluster {name}, as {node} sees it: epoch {epoch} ({short}), {state}; {shape}")
 }
 
 fn staged_changes(changes: &[ChangeReport]) -> String {

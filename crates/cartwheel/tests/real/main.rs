@@ -6,6 +6,7 @@ mod cart_workload;
 mod cluster;
 mod conditions;
 mod conflict;
+mod damage_trials;
 mod damaged_disk;
 mod data_types;
 mod degraded;

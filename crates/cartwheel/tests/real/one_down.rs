@@ -117,3 +117,44 @@ fn a_delete_without_a_context_needs_no_read_quorum() {
     assert_eq!(status(0, "w=1"), 204);
     assert_eq!(get(cluster.http(0), &format!("{}?r=1", path(0))).expect("answered").status, 404);
 }
+
+#[test]
+fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
+    let mut cluster = Cluster::of_three();
+    let ask = |cluster: &Cluster, words: &[&str]| {
+        let output = cluster.nodes[0].cluster_command(&[&["ok-to-stop"], words].concat());
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    };
+    assert_eq!(ask(&cluster, &["n2", "--wait"]).0, Some(0));
+    let set_homes = |n_val: u8| {
+        let (json, props) =
+            ([("Content-Type", "application/json")], format!(r#"{{"props": {{"n_val": {n_val}}}}}"#));
+        assert_eq!(
+            crate::http::send(cluster.http(0), "PUT", "/buckets/few/props", &json, &props)
+                .expect("answered")
+                .status,
+            204
+        );
+    };
+    set_homes(1);
+    assert!(matches!(ask(&cluster, &["--wait"]), (Some(1), text) if text.contains("some keys have 1 home")));
+    assert_eq!(ask(&cluster, &["--wait", "--allow-few-homes"]).0, Some(0));
+    set_homes(3);
+    assert!(matches!(ask(&cluster, &["n9"]), (Some(1), text) if text.contains("no node \"n9\"")));
+
+    cluster.nodes[2].kill();
+    assert_eq!(put(cluster.http(0), "/buckets/b/keys/k", None, "milk").expect("answered").status, 204);
+    wait_until("a hint is stored", || cluster.nodes[0].hint_count() > 0);
+    let (status, text) = ask(&cluster, &["n2"]);
+    assert!(
+        status == Some(1) && text.contains("n3 does not answer") && text.contains("n1 has 1 hint for n3"),
+        "{text}"
+    );
+    assert_eq!(ask(&cluster, &["n3", "--wait"]).0, Some(0), "it is stopped already");
+
+    cluster.nodes[2].lose_disk();
+    cluster.nodes[2].spawn();
+    assert_eq!(ask(&cluster, &["n2", "--wait"]).0, Some(0));
+    cluster.nodes[1].kill();
+    assert_eq!(get(cluster.http(2), "/buckets/b/keys/k?pr=2").expect("answered").values(), ["milk"]);
+}

@@ -141,7 +141,12 @@ impl Exchanges {
     }
 
     pub fn recover(&mut self, cx: &mut Cx) {
-        self.schedule.recover(cx);
+        let partitions = (0..cx.env.cluster.ring.partitions()).map(Partition).collect();
+        self.recover_partitions(cx, partitions);
+    }
+
+    pub fn recover_partitions(&mut self, cx: &mut Cx, partitions: Vec<Partition>) {
+        self.schedule.recover(cx, partitions);
         self.schedule_next(cx);
     }
 

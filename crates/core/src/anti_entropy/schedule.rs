@@ -82,12 +82,10 @@ impl Schedule {
         gone.into_iter().for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
     }
 
-    /// Schedules exchanges that fetch all partitions of this node from the other homes, because its disk was lost.
-    pub fn recover(&mut self, cx: &mut Cx) {
-        let (me, n) = (cx.me(), cx.env.config.n);
-        let ring = &cx.env.cluster.ring;
-        let lost = (0..ring.partitions()).map(Partition);
-        cx.env.recovering = lost.filter(|partition| ring.is_home_of(me, *partition, n)).collect();
+    /// Schedules exchanges that fetch those of `lost` from the other homes of which this node is a home.
+    pub fn recover(&mut self, cx: &mut Cx, lost: Vec<Partition>) {
+        let partitions = cx.env.cluster.ring.partitions();
+        cx.env.recovering.extend(lost.into_iter().filter(|partition| partition.0 < partitions));
         self.fetch_lost(cx);
     }
 

@@ -1,4 +1,4 @@
-//! Estimates the space that a data type takes in a record.
+//! Estimates the space that a data type takes in a record, and in memory.
 
 use bytes::Bytes;
 
@@ -6,10 +6,13 @@ use super::{Counter, DataType, Field, FieldValue, Map, Removal, RemovalTarget, S
 
 /// The encoding of an element, a field or a count takes at most about this many bytes beside its content.
 const PART_BYTES: u64 = 24;
+/// A field that is no flag takes over a kilobyte of memory, however small its value is. It counts with this many bytes more, so
+/// that a value takes at most about three times its size in memory.
+const FIELD_BYTES: u64 = 400;
 
 impl DataType {
-    /// Returns about the size of the encoded value in bytes, without its clock: the content, and 24 bytes for each element, field
-    /// and count. The result does not rise when a part is only written again.
+    /// Returns about the size of the value in bytes, without its clock: the content, 24 bytes for each element, field and count,
+    /// and 400 more for each field that is no flag. The result does not rise when a part is only written again.
     pub fn size_bytes(&self) -> u64 {
         let state = match &self.state {
             State::Counter(counter) => of_counter(counter),
@@ -36,11 +39,11 @@ fn of_set(set: &Set) -> u64 {
 
 fn of_map(map: &Map) -> u64 {
     let of_value = |value: &FieldValue| match value {
-        FieldValue::Counter(counter) => of_counter(counter),
-        FieldValue::Register(register) => register.0.values().map(of_part).sum(),
-        FieldValue::Map(map) => of_map(map),
+        FieldValue::Counter(counter) => FIELD_BYTES + of_counter(counter),
+        FieldValue::Register(register) => FIELD_BYTES + register.0.values().map(of_part).sum::<u64>(),
+        FieldValue::Map(map) => FIELD_BYTES + of_map(map),
         FieldValue::Flag(_) => PART_BYTES,
-        FieldValue::Set(set) => of_set(set),
+        FieldValue::Set(set) => FIELD_BYTES + of_set(set),
     };
     map.0.iter().map(|(field, entry)| of_part(&field.name) + of_value(&entry.value)).sum()
 }

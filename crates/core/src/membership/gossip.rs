@@ -68,6 +68,8 @@ pub(crate) struct Gossip {
     agreed_fence: u64,
     /// This is true if most members know this boot, so that its disk counts as the latest one.
     is_known_to_majority: bool,
+    /// This is true if the store has reported damage. The others learn of its new id only together with that fact.
+    is_store_damaged: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
 }
@@ -165,6 +167,8 @@ impl Gossip {
             // The store was damaged, so the other nodes must not rely on the remaining data. This is necessary even if
             // no peer has ever heard of the store under its old ID.
             cx.env.needs_recovery = true;
+        }
+        if has_remaining_data(cx.env) || self.is_store_damaged {
             self.set_lost(cx, true);
         }
     }

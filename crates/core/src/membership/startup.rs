@@ -7,8 +7,8 @@
 //!
 //! Otherwise the node becomes [`StartupState::Yielding`]. The data of such a store should not be used, because the
 //! cluster may have deleted some of it since, and removed the tombstones too. But the node puts this data aside only
-//! while enough other members hold all the data that they should. The same applies to a store that has found damage in
-//! itself: it continues under a new ID with its remaining data, which may be old too.
+//! while enough other members hold all the data that they should. The same applies to a damaged store that cannot
+//! tell which of its records were deleted.
 //!
 //! If the other members cannot do without the data, the node keeps it, and fetches the rest. Deleted keys may then
 //! return, but no acknowledged write is lost that any node still holds.
@@ -212,7 +212,8 @@ impl StartupCheck {
     /// Members that wait as this one does always count, because none of them could ever go first. So do removed homes,
     /// because their replacement waits for this node. Members that recover
     /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back. They also
-    /// count if they have kept old copies themselves: they may have stopped waiting just before this node began.
+    /// count if they have kept old copies themselves: they may have stopped waiting just before this node began. For a damaged
+    /// store they always count, because it holds the latest writes.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
         let Env { config, cluster, .. } = env;
         let is_harmless =
@@ -220,7 +221,7 @@ impl StartupCheck {
         let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
         let lacks_data = |answer: &&PeerAnswer| match answer.data {
             PeerData::Whole => false,
-            PeerData::Recovering => is_harmless || self.has_peer_kept_copy,
+            PeerData::Recovering => is_harmless || self.has_peer_kept_copy || self.is_damaged(env),
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
         let latest = self.latest_cluster(env);
@@ -229,6 +230,12 @@ impl StartupCheck {
             > others_that_may_lack_data(env) as usize
             && self.rejecting_peer(env, now).is_none()
             && config.flaw != Some(Flaw::OldCopiesWaitForEachOther)
+    }
+
+    /// Checks whether this node yields because its store is damaged.
+    pub fn is_damaged(&self, env: &Env) -> bool {
+        matches!(self.remaining_data, RemainingData::Untrusted { .. })
+            && env.config.flaw != Some(Flaw::DamageCostsEverything)
     }
 
     fn valid_answer(&self, env: &Env, now: Instant, node: NodeId) -> Option<&PeerAnswer> {

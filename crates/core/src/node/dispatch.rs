@@ -306,6 +306,8 @@ impl Machines {
                 StartupState::Ready if self.gossip.has_compared_with(cx, from) => {
                     self.on_anti_entropy(cx, from, message);
                 }
+                // A home that recovers must not become whole without the writes that only this store may have.
+                StartupState::Yielding if self.gossip.yields_for_damage(cx.env) => {}
                 // This node replies that it holds nothing, so that a home that recovers its data does not have to wait
                 // for it.
                 StartupState::Yielding => ExchangeServer::reply_no_difference(cx, from, &message),

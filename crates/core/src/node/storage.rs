@@ -6,6 +6,7 @@ use super::Machines;
 use crate::anti_entropy::ExchangeServer;
 use crate::boundary::Event;
 use crate::cx::Cx;
+use crate::flaw::Flaw;
 use crate::key::Key;
 use crate::message::{Message, ReapMessage, ReplicaError};
 use crate::pending_storage::{UnsyncedUpdate, Waiter};
@@ -28,6 +29,12 @@ impl Machines {
                 }
             }
             StorageCompletion::Holds { commits } => cx.env.set_commits(commits),
+            StorageCompletion::Damaged { partitions, may_hold_reaped } => {
+                if !cx.has(Flaw::GapsIgnored) {
+                    self.exchanges.recover_partitions(cx, partitions);
+                }
+                self.gossip.on_store_damaged(cx, may_hold_reaped);
+            }
             StorageCompletion::SyncFailed => self.on_sync_failed(cx),
             request => {
                 let waiter = request.ticket().and_then(|ticket| cx.env.pending_storage.complete(ticket));

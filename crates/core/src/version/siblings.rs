@@ -210,7 +210,7 @@ impl Siblings {
     }
 
     /// The result does not depend on clocks, nor on the order in which states arrive: merging is commutative,
-    /// associative and idempotent. Last-write-wins has these properties too, but uses clocks and loses writes.
+    /// associative and idempotent. So is the choice of the winner under last-write-wins, but that uses clocks and loses writes.
     #[must_use]
     pub fn merge(&self, other: &Self, policy: Policy) -> Self {
         if Arc::ptr_eq(&self.0, &other.0) || other.is_empty() {

@@ -123,6 +123,8 @@ impl ConfigFile {
             ("header_timeout_ms", Some(self.header_timeout_ms), TIME_MS),
             ("body_timeout_ms", Some(self.body_timeout_ms), TIME_MS),
             ("peer_queue_max", count(Some(self.peer_queue_max)), 1..=1 << 24),
+            ("scrub_interval_ms", Some(self.scrub_interval_ms), 0..=REAP_LIMIT_MS),
+            ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),
             ("requests_max", count(self.requests_max), 1..=1 << 24),
             ("suspect_after", count(self.suspect_after), 1..=1 << 20),
             ("request_timeout_ms", self.request_timeout_ms, TIME_MS),

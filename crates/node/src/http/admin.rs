@@ -9,6 +9,7 @@
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST backup` | copies this node's data to its directory `backups` ([`BackupRequest`]): [`BackupReport`] |
+//! | `POST scrub`, `POST compact` | begins to check all files of this node, or to free the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
 //! | `GET security` | the users and grants of the cluster: [`SecurityReport`](crate::SecurityReport) |
@@ -32,6 +33,7 @@ use super::body::RequestBody;
 use super::{Response, pages};
 use crate::client_api::{BodyLimits, ClientApi};
 use crate::cluster::AdminError;
+use crate::disk::RoundReport;
 use crate::report::{BackupReport, BackupRequest, PartitionReport, Report};
 use crate::runtime;
 use crate::security::SecurityReport;
@@ -40,7 +42,7 @@ use crate::server::{NodeRequest, OperatorOp};
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The method and the path after `/cartwheel/` of each request.
-pub(crate) static ROUTES: [(&str, &str); 14] = [
+pub(crate) static ROUTES: [(&str, &str); 16] = [
     ("GET", "status"),
     ("GET", "cluster"),
     ("GET", "cluster/plan"),
@@ -48,6 +50,8 @@ pub(crate) static ROUTES: [(&str, &str); 14] = [
     ("POST", "cluster/clear"),
     ("POST", "cluster/commit"),
     ("POST", "backup"),
+    ("POST", "scrub"),
+    ("POST", "compact"),
     ("GET", "types"),
     ("POST", "types/create"),
     ("POST", "types/activate"),
@@ -93,6 +97,8 @@ impl ClientApi {
                 json(&self.change(OperatorOp::Commit(parse(bodies, head, body).await?)).await?)
             }
             ("POST", "backup") => self.back_up(parse(bodies, head, body).await?).await,
+            ("POST", "scrub") => begun(self.inspector.scrub()),
+            ("POST", "compact") => begun(self.inspector.compact()),
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
@@ -110,12 +116,12 @@ impl ClientApi {
         }
     }
 
-    /// Returns the server task's report, and adds the certificates and the numbers of rejected callers, which that task
+    /// Returns the server task's report, and adds the disk, the certificates and the numbers of rejected callers, which that task
     /// does not know.
     async fn status(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
         let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
-        json(&Report { certificates, strangers, ..report })
+        json(&Report { disk: self.disk_report().await, certificates, strangers, ..report })
     }
 
     /// Reserves the right to read through the whole store. The thread that reads must hold the permit, because it goes on
@@ -123,6 +129,15 @@ impl ClientApi {
     fn inspect(&self) -> Result<OwnedSemaphorePermit, AdminError> {
         let busy = "the store is being looked through already; try again later";
         Arc::clone(&self.inspecting).try_acquire_owned().map_err(|_| AdminError::new("overloaded", busy))
+    }
+
+    /// A backup of a node that still fetches its data would look complete.
+    async fn check_has_its_data(&self) -> Result<(), AdminError> {
+        let Some(why) = self.send_request(NodeRequest::LackOfData).await? else { return Ok(()) };
+        Err(AdminError::new(
+            "incomplete",
+            format!("no backup now: {why}; `cartwheel cluster transfers --watch` waits for it"),
+        ))
     }
 
     async fn back_up(&self, BackupRequest { name }: BackupRequest) -> Result<Response, AdminError> {
@@ -134,6 +149,7 @@ impl ClientApi {
             return Err(AdminError::new("invalid", message));
         }
         let permit = self.inspect()?;
+        self.check_has_its_data().await?;
         let (inspector, to) = (self.inspector.clone(), self.backups.join(name));
         let path = to.display().to_string();
         tracing::info!(path, "a backup begins");
@@ -172,6 +188,10 @@ impl ClientApi {
             _ => Err(AdminError::new("storage_failed", "the store cannot be read")),
         }
     }
+}
+
+fn begun(number: Option<u64>) -> Result<Response, AdminError> {
+    json(&RoundReport { number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))? })
 }
 
 fn is_refused(error: &BackupError) -> bool {

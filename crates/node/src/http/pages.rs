@@ -67,6 +67,7 @@ impl ClientApi {
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {
         let report = self.send_request(NodeRequest::Status).await?;
+        let report = Report { disk: self.disk_report().await, ..report };
         Ok(render(StatusCode::OK, OPEN_METRICS, self.metrics.text(report)))
     }
 

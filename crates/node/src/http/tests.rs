@@ -157,7 +157,13 @@ async fn a_request_whose_client_disconnects_is_counted_as_failed() {
 /// If it did not, a second backup of the same name would delete the incomplete copy of the first one.
 #[tokio::test]
 async fn a_backup_whose_client_has_disconnected_still_prevents_others() {
-    let node = Node::new();
+    let mut node = Node::new();
+    let mut requests = std::mem::replace(&mut node.node_requests, tokio::sync::mpsc::channel(1).1);
+    tokio::spawn(async move {
+        while let Some(crate::server::NodeRequest::LackOfData(answer)) = requests.recv().await {
+            drop(answer.send(None));
+        }
+    });
     // The backup cannot open this pipe until another program writes to it.
     let pipe = node.api.backups.with_file_name("data").join("cluster");
     assert!(Command::new("mkfifo").arg(&pipe).status().expect("a program").success());

@@ -6,6 +6,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 
+use crate::disk::DiskReport;
 use crate::report::Report;
 
 #[derive(Debug)]
@@ -16,6 +17,7 @@ impl Collector for ReportCollector {
         let mut out = MetricEncoder(encoder);
         self.status(&mut out)?;
         self.hints_and_transfers(&mut out)?;
+        self.0.disk.iter().try_for_each(|report| disk(report, &mut out))?;
         self.peers(&mut out)?;
         self.counters(&mut out)
     }
@@ -132,6 +134,38 @@ impl ReportCollector {
         }
         Ok(())
     }
+}
+
+fn disk(it: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
+    for (name, help, value) in [
+        ("disk_bytes", "Size of the disk with the data directory", it.disk_bytes),
+        ("disk_free_bytes", "Free space on that disk", it.free_bytes),
+        ("disk_needed_bytes", "Free space below which the node refuses writes", it.needed_bytes),
+        ("store_bytes", "Size of the tables and the journal", it.store_bytes),
+        ("store_deleted_bytes", "Size of the values deleted since the last compaction", it.deleted_bytes),
+        (
+            "store_unmerged_flushes",
+            "Flushes whose tables wait for a merge; writes slow down above 10",
+            it.unmerged_flushes,
+        ),
+        ("scrub_bytes", "Bytes that the running or last scrub has to read", it.scrub_bytes),
+        ("scrub_read_bytes", "Bytes that the running or last scrub has read", it.scrub_bytes_read),
+        (
+            "scrub_end_timestamp_seconds",
+            "End of the last scrub; 0 if none has ended since the start",
+            it.scrubbed_at.unwrap_or(0),
+        ),
+    ] {
+        out.gauge(name, help, value as f64)?;
+    }
+    out.counter("files_damaged", "Damaged files found since the process started", it.damaged_files)?;
+    out.counter("store_merges", "Merges of tables since the store was opened", it.merges)?;
+    out.counter("store_compactions", "Compactions since the store was opened", it.compactions.ended)?;
+    out.counter(
+        "scrubs",
+        "Number of the last scrub that has ended since the store was opened",
+        it.scrubs.ended,
+    )
 }
 
 type Labels = Vec<(&'static str, String)>;

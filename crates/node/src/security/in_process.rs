@@ -64,6 +64,7 @@ impl Node {
             client_calls,
             node_requests,
             inspector: store.inspector(),
+            damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
             defaults: Defaults { n: 3 },
             node: "n1".to_owned(),

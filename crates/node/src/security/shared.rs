@@ -5,12 +5,14 @@
 //! list, such as `["grant","alice","riak_kv.get","default","carts"]`, and its value is JSON too.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use cartwheel_core::membership::{Cluster, Metadata};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use super::marker;
 use super::password::PasswordHash;
 use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
 
@@ -25,8 +27,11 @@ impl SharedPolicy {
         Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    pub fn publish(&self, cluster: &Cluster) {
-        self.replace(policy_of(&cluster.metadata));
+    /// `data` is the data directory.
+    pub fn publish(&self, cluster: &Cluster, data: &Path) {
+        let mut policy = policy_of(&cluster.metadata);
+        marker::reconcile(data, &mut policy);
+        self.replace(policy);
     }
 
     pub(super) fn replace(&self, policy: Policy) {

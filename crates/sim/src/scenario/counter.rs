@@ -138,6 +138,8 @@ pub enum Counter {
     RecordsTooLarge,
     /// A node kept the data of an old or damaged disk, because too few other nodes had all of theirs.
     OldDataKept,
+    /// Deleted values that damage had uncovered, and that the repair of the store has removed again.
+    UncoveredValuesRemoved,
 }
 
 impl Counter {

@@ -272,14 +272,18 @@ pub enum TypeStep {
 pub enum DiskDamage {
     /// A page of the store's journal: one bit is flipped, or the page contains only zeros.
     Page,
-    /// A whole file of the store's journal.
+    /// A whole file of the store's journal, and its log of removals. The store cannot tell then which keys were deleted.
     Segment,
     /// The count of boots starts again at 0, and the store knows that it has lost data.
     BootFile,
-    /// The node restarts without a saved state of the cluster.
+    /// Both files with the state of the cluster.
     ClusterFile,
     /// A page of the journal, as the power cut has left it. No start has repaired the end of the journal before.
     PageBeforeRecovery,
+    /// A block of a table. A range of keys is gone, or has older versions. The ranges of different nodes do not overlap.
+    Block,
+    /// A table with the latest changes of all keys. Older versions take their place.
+    Table,
 }
 
 impl Fault {

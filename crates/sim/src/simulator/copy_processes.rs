@@ -72,7 +72,8 @@ impl Simulator<'_> {
         let seed = self.streams.seed(Component::Boot { node: u32::MAX - node, at_ns: self.now });
         let (config, boot) = (process.config.clone(), disk.next_boot(seed));
         let (now, commits) = (process.clock.read(self.now), disk.log.known_synced());
-        let mut outbox = Outbox::new();
+        let (mut outbox, damage) =
+            (Outbox::new(), disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report())));
         let core = Node::new(config, boot, now, &mut outbox);
         self.copy_processes.started += 1;
         let start = self.copy_processes.started;
@@ -80,6 +81,7 @@ impl Simulator<'_> {
         self.count(Counter::CopiesBeside);
         self.execute_copy_outputs(node, outbox);
         self.handle_in_copy(node, Input::Storage(StorageCompletion::Holds { commits }));
+        damage.into_iter().for_each(|damage| self.handle_in_copy(node, damage));
         self.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
         Ok(())
     }

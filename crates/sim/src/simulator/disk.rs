@@ -6,6 +6,7 @@
 
 #[cfg(test)]
 mod contract;
+mod damage;
 mod log;
 mod requests;
 
@@ -24,9 +25,10 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::log::{Log, LoggedUpdate, damage_page};
+use self::damage::{Gaps, Removals, is_reapable, is_removal};
+use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
-use crate::scenario::{DiskDamage, DiskSpec};
+use crate::scenario::DiskSpec;
 use crate::simulator::streams::Draws;
 
 /// The record of a key that a disk does not hold.
@@ -57,6 +59,8 @@ pub struct Disk {
     pub is_in_page_cache: bool,
     /// The next start notices the loss of durable data, and has to give the store a new id.
     pub has_lost_data: bool,
+    pub gaps: Option<Gaps>,
+    removals: Removals,
     /// No fault has ever been able to make the disk lose synced data.
     pub is_sound: bool,
     /// The disk has confirmed a sync that it did not carry out, or may do so.
@@ -100,6 +104,8 @@ impl Disk {
             log: Log::new(0),
             is_in_page_cache: false,
             has_lost_data: false,
+            gaps: None,
+            removals: Removals::default(),
             is_sound: true,
             has_lied: false,
             limits: Limits::of(&DiskSpec::default()),
@@ -109,11 +115,6 @@ impl Disk {
 
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }
-    }
-
-    /// Gives the store a new id after a loss of data. The node then fetches what it lacks, even the cluster's state.
-    pub fn renew_store(&mut self, store: StoreId) {
-        (self.store, self.cluster, self.has_lost_data, self.stopped_cleanly) = (store, None, false, false);
     }
 
     pub fn next_boot(&mut self, seed: [u8; 32]) -> Boot {
@@ -224,6 +225,9 @@ impl Disk {
     fn store(&mut self, ticket: Ticket, key: &Key, after: Option<Record>) {
         let before = self.replace_record(key, after.as_ref());
         let was_damaged = self.damaged.remove(key);
+        if is_removal(before.as_ref(), after.as_ref()) {
+            self.removals.last.insert(key.clone(), self.log.next_number());
+        }
         self.log.add(LoggedUpdate { number: 0, ticket, key: key.clone(), before, after, was_damaged });
     }
 
@@ -270,22 +274,6 @@ impl Disk {
         loss
     }
 
-    pub fn damage(&mut self, damage: DiskDamage, draws: &mut Draws) -> Loss {
-        self.is_sound = false;
-        match damage {
-            DiskDamage::Page => damage_page(self.log.files_mut(), draws),
-            DiskDamage::PageBeforeRecovery => {
-                let mut directory = self.log.after_power_cut(draws);
-                damage_page(&mut directory, draws);
-                return self.recover(directory);
-            }
-            DiskDamage::Segment => self.log.lose_segment(draws),
-            DiskDamage::BootFile => (self.boots, self.has_lost_data) = (0, true),
-            DiskDamage::ClusterFile => self.cluster = None,
-        }
-        self.restart()
-    }
-
     fn restart(&mut self) -> Loss {
         let loss = self.reopen(self.log.directory(), self.log.synced());
         drop(self.log.begin());
@@ -296,7 +284,11 @@ impl Disk {
     fn reopen(&mut self, directory: Directory, synced_max: u64) -> Loss {
         let synced = self.log.synced();
         let (recent, contents) = self.log.open(directory, synced_max);
-        self.has_lost_data |= contents.damage.is_loss();
+        let secured = self.removals.secured;
+        if contents.damage.is_loss() || (self.log.written() < secured && !self.has_lied) {
+            self.note_gap(0..=u64::MAX, false);
+        }
+        self.removals.secured = secured.min(self.log.written());
         let mut loss = Loss { is_torn: contents.damage.torn.is_some(), ..Loss::default() };
         let is_in_journal = |update: &LoggedUpdate| contents.updates.contains(&update.number);
         let first_missing = recent.iter().position(|update| !is_in_journal(update)).unwrap_or(recent.len());
@@ -307,11 +299,18 @@ impl Disk {
                 if index > first_missing {
                     self.replace_record(&update.key, update.after.as_ref());
                     self.damaged.remove(&update.key);
+                    self.removals.uncovered.remove(&update.key);
                     loss.synced.remove(&update.key);
                 }
                 self.log.keep(update);
             } else {
                 loss.updates += 1;
+                if self.has_lost_data
+                    && update.number <= secured
+                    && is_removal(update.before.as_ref(), update.after.as_ref())
+                {
+                    self.removals.uncovered.insert(update.key.clone());
+                }
                 if update.number <= synced {
                     loss.synced.insert(update.key);
                 }
@@ -331,6 +330,9 @@ impl Disk {
             damaged: self.damaged.clone(),
             log: Log::new(self.log.synced()),
             cluster: self.cluster.clone(),
+            gaps: self.gaps.clone(),
+            // The copy has no journal, and no earlier versions that damage could uncover.
+            removals: Removals { uncovered: self.removals.uncovered.clone(), ..Removals::default() },
             ..*self
         };
         self.log.unsynced().rev().for_each(|update| copy.undo(update));
@@ -349,6 +351,7 @@ impl Disk {
         let was_stored = self.records.contains_key(key);
         self.replace_record(key, None);
         self.log.forget(key);
+        self.removals.last.insert(key.clone(), self.log.next_number());
         was_stored
     }
 
@@ -384,8 +387,7 @@ impl Disk {
             },
             None => self.records.remove(key),
         };
-        let is_tombstone = |record: &Record| !record.siblings.is_found() && record.hints.is_empty();
-        match (before.as_ref().is_some_and(is_tombstone), record.is_some_and(is_tombstone)) {
+        match (before.as_ref().is_some_and(is_reapable), record.is_some_and(is_reapable)) {
             (false, true) => _ = self.tombstones.insert(key.clone()),
             (true, false) => _ = self.tombstones.remove(key),
             _ => {}

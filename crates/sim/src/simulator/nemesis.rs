@@ -18,12 +18,15 @@ use crate::simulator::streams::{Component, Stream, Streams};
 /// The fault that was drawn, or the reason why there is none.
 type Draw = Result<Fault, &'static str>;
 
-const DAMAGES: [DiskDamage; 5] = [
+const DAMAGES: [DiskDamage; 8] = [
     DiskDamage::Page,
     DiskDamage::Segment,
     DiskDamage::BootFile,
     DiskDamage::ClusterFile,
     DiskDamage::PageBeforeRecovery,
+    DiskDamage::Block,
+    DiskDamage::Block,
+    DiskDamage::Table,
 ];
 
 const NO_SPARE: &str = "no spare node was left";

@@ -194,7 +194,7 @@ impl Oracle {
     /// The store of `node` has detected that it lacks data, and continues with a new store id.
     pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
         self.known.losses.on_disk_damaged(name(node));
-        self.recovery.on_disk_lost(snapshot, name(node));
+        self.recovery.on_store_renewed(snapshot, name(node));
     }
 
     /// The disk of `node` has lost synced data, or reports a loss, although no fault has taken anything from it.

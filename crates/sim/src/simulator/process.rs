@@ -206,8 +206,12 @@ impl Simulator<'_> {
     pub(super) fn start(&mut self, node: u32) {
         let process = &mut self.processes[node as usize];
         if process.disk.has_lost_data {
-            process.disk.renew_store(StoreId(process.store_ids.bits()));
+            let uncovered = process.disk.repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
             self.count(Counter::StoresRenewed);
+            for key in &uncovered {
+                self.count(Counter::UncoveredValuesRemoved);
+                self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
+            }
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
         let process = &mut self.processes[node as usize];
@@ -236,6 +240,9 @@ impl Simulator<'_> {
         self.execute_outputs(node, &mut outbox);
         let commits = self.processes[node as usize].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+        if let Some(gaps) = &self.processes[node as usize].disk.gaps {
+            self.handle(node, Input::Storage(gaps.report()));
+        }
         if self.processes[node as usize].disk.log.known_synced() < commits {
             self.report_durable_commits(node);
         }

@@ -7,20 +7,21 @@
 //! A value that was deleted or replaced stays on the disk until its table is merged, which may never happen. So when
 //! there is too little free space, everything is merged into the last level ([`super::reclaim`]).
 
-use std::collections::{BTreeSet, VecDeque};
-use std::fs;
+mod merges;
+
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use lsm_tree::compaction::Leveled;
-use lsm_tree::{AbstractTree, Slice, Table, Tree};
+use cartwheel_journal::Journal;
+use lsm_tree::{AbstractTree, Slice};
 
+use super::files::Directory;
 use super::memory::Generation;
-use super::pacing::ReplacedTables;
-use super::tables::{DROP_OLD_VERSIONS, TableSpan, Tables, add_tables, change_tables, current};
+use super::tables::{TableSpan, Tables, add_tables};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
 
@@ -35,8 +36,6 @@ const RUNS_MAX: usize = 64;
 const RUNS_MAX_WITHOUT_ROOM: usize = 20;
 /// The maximum memory of a generation that cannot be frozen because there is too little free space, in bytes.
 const MEMORY_MAX: u64 = 128 << 20;
-/// `lsm-tree` merges tables with at most this many tables of the next level.
-const MERGED_TABLES_MAX: u64 = 50;
 const SMALL_DISK_BYTES: u64 = 16 << 30;
 /// The minimum time between two attempts to free space by merging everything.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,6 +83,8 @@ pub struct Tasks {
     leftovers: Mutex<Vec<LeftoverTables>>,
     /// A thread holds this lock while it gives the view new tables.
     publishing: Mutex<()>,
+    /// The number of merges since the database was opened.
+    pub merges: AtomicU64,
 }
 
 /// A range of table files, by their numbers. They may be in no list of tables.
@@ -98,6 +99,7 @@ struct State {
     frozen: VecDeque<u64>,
     merges_are_due: bool,
     is_merging: bool,
+    compactions: Compactions,
     last_reclaim: Option<Instant>,
     /// The writer must not begin the next batch before this time, unless the merges are done earlier.
     next_batch_at: Option<Instant>,
@@ -108,6 +110,14 @@ struct State {
     /// A table could not be written, read or registered.
     has_failed: bool,
     is_closing: bool,
+}
+
+/// The numbers of the last compactions that were requested, have begun, and have ended. They count from 1.
+#[derive(Clone, Copy, Default)]
+struct Compactions {
+    requested: u64,
+    begun: u64,
+    ended: u64,
 }
 
 impl State {
@@ -272,11 +282,64 @@ impl DatabaseState {
 
     /// Freezes the current generation, so that it will be flushed. The last batch must be synced.
     pub fn freeze(&self) -> Result<(), EngineError> {
-        let mut journal = lock(&self.journal);
+        self.freeze_with(&mut lock(&self.journal))
+    }
+
+    fn freeze_with(&self, journal: &mut Journal<Directory>) -> Result<(), EngineError> {
         let through = journal.rotate()?;
         self.view_mut().generations.insert(0, Arc::new(Generation::after(journal.last_sequence())));
         self.tasks.change(|state| state.frozen.push_back(through));
         Ok(())
+    }
+
+    /// Moves all writes into tables, and deletes the files of the journal that held them. Any thread but the one that writes may
+    /// call this.
+    pub fn empty_journal(&self) -> Result<(), EngineError> {
+        let is_stuck = |state: &State| state.flush_lacks_room || state.has_failed || state.is_closing;
+        let failed = || EngineError::Journal("what was written cannot go into tables".into());
+        let mut journal = lock(&self.journal);
+        // A batch is synced within milliseconds, unless the disk has failed.
+        for _ in 0..1_000 {
+            if journal.is_durable() {
+                break;
+            }
+            drop(journal);
+            thread::sleep(Duration::from_millis(1));
+            journal = lock(&self.journal);
+        }
+        if !journal.is_durable() {
+            return Err(failed());
+        }
+        // The next segment would take over the spare file, with its size and its old values.
+        journal.remove_spare()?;
+        self.freeze_with(&mut journal)?;
+        let last = journal.last_sequence();
+        drop(journal);
+        let is_done = |state: &State| self.retired.load(Ordering::SeqCst) >= last || state.frozen.is_empty();
+        if !is_done(&self.tasks.wait(|state| is_done(state) || is_stuck(state))) {
+            return Err(failed());
+        }
+        Ok(lock(&self.journal).remove_spare()?)
+    }
+
+    pub fn is_closing(&self) -> bool {
+        lock(&self.tasks.state).is_closing
+    }
+
+    /// Returns the number of the compaction.
+    pub fn request_compaction(&self) -> u64 {
+        let mut number = 0;
+        self.tasks.change(|State { compactions, .. }| {
+            number = compactions.begun + 1;
+            compactions.requested = number;
+        });
+        number
+    }
+
+    /// Returns the numbers of the compactions that have begun and ended last.
+    pub fn compactions(&self) -> (u64, u64) {
+        let Compactions { begun, ended, .. } = lock(&self.tasks.state).compactions;
+        (begun, ended)
     }
 
     /// Starts to drop old values, but not too often, and does not wait for the result. The last batch must be synced.
@@ -310,7 +373,7 @@ impl DatabaseState {
 
     /// Returns the number of flushes whose tables are not merged yet. The writer must not ask the trees for it, because a
     /// merge locks its tree while it completes and syncs its last table.
-    fn runs(&self) -> usize {
+    pub fn runs(&self) -> usize {
         self.view().tables.iter().map(|tables| tables.runs).max().unwrap_or(0)
     }
 
@@ -340,7 +403,9 @@ impl DatabaseState {
     fn flush(&self, through: u64) -> Result<(), EngineError> {
         // After a failure, the generation may be flushed already, and only its segments have to be deleted.
         let frozen = self.view().generations[1..].last().cloned();
+        let last = frozen.as_ref().map_or(0, |oldest| oldest.read().sequence);
         if let Some(oldest) = frozen {
+            self.removals.secure(last, 0)?;
             if !self.disk_space.has_free(oldest.read().bytes as u64) {
                 return Err(EngineError::NoRoom);
             }
@@ -356,7 +421,7 @@ impl DatabaseState {
         match lock(&self.journal).retire(through) {
             // The next flush deletes the segments.
             Err(cartwheel_journal::FileError::NoRoom) => Ok(()),
-            retired => Ok(retired?),
+            retired => Ok(retired.map(|()| _ = self.retired.fetch_max(last, Ordering::SeqCst))?),
         }
     }
 
@@ -401,128 +466,6 @@ impl DatabaseState {
         drop(before);
     }
 
-    fn merge_all(&self) {
-        loop {
-            self.update_merge_bytes();
-            let mut state = self.tasks.wait(|state| state.merges_are_due);
-            if state.is_closing {
-                return;
-            }
-            (state.merges_are_due, state.is_merging) = (false, true);
-            drop(state);
-            // Failed flushes and merges leave files behind, which may take the space that the next merge needs.
-            KEYSPACES.into_iter().for_each(|keyspace| self.remove_leftovers(keyspace));
-            let merged = self.merge_in_turns();
-            self.tasks.change(|state| {
-                state.is_merging = false;
-                state.merges_are_due |= merged.is_err();
-                let what = "tables cannot be merged";
-                state.has_failed |= self.is_permanent(&merged, &mut state.merge_lacks_room, what);
-            });
-            if matches!(merged, Err(EngineError::NoRoom)) {
-                // The merge may find enough space without this file.
-                drop(lock(&self.journal).remove_spare());
-            }
-            if merged.is_err() {
-                self.tasks.pause();
-            }
-        }
-    }
-
-    /// Merges tables as far as necessary, with one merge in each keyspace after the other. The merges of the records can
-    /// take minutes. Meanwhile, each flush adds a table to the small keyspaces, too.
-    fn merge_in_turns(&self) -> Result<(), EngineError> {
-        let mut has_merged = true;
-        while has_merged {
-            has_merged = false;
-            for keyspace in KEYSPACES {
-                has_merged |= self.merge(keyspace)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Runs the next merge in `keyspace`, and returns true if there was one. If there is too little free space, the
-    /// function runs all of them, and returns false.
-    fn merge(&self, keyspace: Keyspace) -> Result<bool, EngineError> {
-        let Limits { table_bytes, merged_flushes, .. } = self.limits();
-        let usual = Leveled::default().with_table_target_size(table_bytes).with_l0_threshold(merged_flushes);
-        if !self.is_room_scarce() {
-            return self.merge_once(keyspace, &Arc::new(usual));
-        }
-        self.merge_into_last_level(keyspace)?;
-        self.merge_with(keyspace, &Arc::new(usual))?;
-        Ok(false)
-    }
-
-    /// Merges tables with `strategy` until there is nothing left to merge.
-    pub fn merge_with(&self, keyspace: Keyspace, strategy: &Arc<Leveled>) -> Result<(), EngineError> {
-        while self.merge_once(keyspace, strategy)? {}
-        Ok(())
-    }
-
-    /// Runs the merge that `strategy` chooses. It returns false if there is nothing left to merge.
-    pub fn merge_once(&self, keyspace: Keyspace, strategy: &Arc<Leveled>) -> Result<bool, EngineError> {
-        if lock(&self.tasks.state).is_closing {
-            return Ok(false);
-        }
-        let tree = &self.trees[keyspace as usize];
-        let version = tree.current_version().id();
-        if !self.disk_space.has_free(self.merge_bytes(tree)) {
-            return Err(EngineError::NoRoom);
-        }
-        self.run_merge(keyspace, |tree| tree.compact(strategy.clone(), DROP_OLD_VERSIONS))?;
-        Ok(tree.current_version().id() != version)
-    }
-
-    /// Runs one merge, and shows the new tables to readers. After a failure, the function remembers the files that the
-    /// merge has left behind.
-    pub fn run_merge(
-        &self,
-        keyspace: Keyspace,
-        merge: impl FnOnce(&Tree) -> lsm_tree::Result<()>,
-    ) -> Result<(), EngineError> {
-        let tree = &self.trees[keyspace as usize];
-        let (before, first) = (tree.current_version(), tree.next_table_id());
-        if let Err(error) = change_tables(tree, merge) {
-            let tables = first..tree.next_table_id();
-            lock(&self.tasks.leftovers).push(LeftoverTables { keyspace, tables });
-            return Err(error);
-        }
-        if tree.current_version().id() != before.id() {
-            let kept: BTreeSet<u64> = tree.current_version().iter_tables().map(Table::id).collect();
-            let replaced = before.iter_tables().filter(|table| !kept.contains(&table.id()));
-            let replaced = ReplacedTables::open(replaced.map(|table| table.path.as_path()));
-            drop(before);
-            self.publish_tables(|_| ());
-            self.update_merge_bytes();
-            // The writer may wait for this merge.
-            self.tasks.change(|_| ());
-            replaced.free();
-        }
-        Ok(())
-    }
-
-    /// Deletes the table files that failed flushes and merges have left behind. The disk may be full, and needs the
-    /// space. No merge may be running, because its new tables are in no list either.
-    fn remove_leftovers(&self, keyspace: Keyspace) {
-        let mut leftovers = lock(&self.tasks.leftovers);
-        let tree = &self.trees[keyspace as usize];
-        let (path, version) = (&tree.tree_config().path, tree.current_version());
-        for LeftoverTables { tables, .. } in leftovers.extract_if(.., |it| it.keyspace == keyspace) {
-            // The current list of tables may have been written although the write was reported as failed. Then its
-            // tables are still needed.
-            if !current(path).is_ok_and(|(_, number)| number == version.id()) {
-                continue;
-            }
-            let known: BTreeSet<u64> = version.iter_tables().map(|table| table.id()).collect();
-            for table in tables.filter(|table| !known.contains(table)) {
-                // The file may never have been created.
-                drop(fs::remove_file(path.join("tables").join(table.to_string())));
-            }
-        }
-    }
-
     /// Returns true if `done` is a permanent failure. It logs each error, but a continuing lack of free space only
     /// once.
     fn is_permanent(&self, done: &Result<(), EngineError>, lacks_room: &mut bool, what: &str) -> bool {
@@ -532,30 +475,9 @@ impl DatabaseState {
             tracing::error!(%error, "{what}");
         }
         if error.is_damage() {
-            self.mark_suspect();
+            self.mark_suspect(&[]);
         }
         !*lacks_room
-    }
-
-    fn update_merge_bytes(&self) {
-        let largest = self.trees.iter().map(|tree| self.merge_bytes(tree)).max();
-        self.tasks.merge_bytes.store(largest.unwrap_or(0), Ordering::Relaxed);
-    }
-
-    /// Returns the maximum number of bytes that the next merge in `tree` writes. This merge combines either all new
-    /// tables with the whole first level below them, or a few tables of one level with the overlapping tables of the
-    /// next one. The latter have at most the size of [`MERGED_TABLES_MAX`] tables.
-    pub fn merge_bytes(&self, tree: &Tree) -> u64 {
-        let version = tree.current_version();
-        let mut levels = version.iter_levels().map(|level| level.size());
-        let new = levels.next().unwrap_or(0);
-        let first = levels.find(|size| *size > 0).unwrap_or(0);
-        let below: u64 = first + levels.sum::<u64>();
-        let Limits { table_bytes, merged_flushes, .. } = self.limits();
-        // Usually, the first level has at most `merged_flushes` tables.
-        (new + first.min(2 * u64::from(merged_flushes) * table_bytes))
-            .max(MERGED_TABLES_MAX * table_bytes)
-            .min(new + below)
     }
 }
 
@@ -568,138 +490,4 @@ fn batch_pause(bytes: u64, runs: usize) -> Duration {
 }
 
 #[cfg(test)]
-mod tests {
-    use tempfile::TempDir;
-
-    use super::*;
-    use crate::database::{Batch, Builder, Database};
-
-    #[test]
-    fn small_disks_have_small_tables_and_early_merges() {
-        let [small, large] = [1 << 30, 1 << 40].map(Limits::of_disk);
-        assert!(small.memory_bytes < large.memory_bytes && small.journal_bytes < large.journal_bytes);
-        assert!(small.table_bytes < large.table_bytes && small.merged_flushes < large.merged_flushes);
-    }
-
-    #[test]
-    fn writes_become_slower_with_each_flush_that_waits_for_a_merge() {
-        let pauses = [5, 10, 11, 15, 20, 40].map(|runs| batch_pause(1 << 20, runs).as_millis());
-        assert_eq!(pauses, [0, 0, 1, 25, 102, 921]);
-    }
-
-    /// Creates a database without a thread for merges, as if that were busy with a long merge.
-    fn create_database_that_merges() -> (TempDir, Database) {
-        let dir = tempfile::tempdir().expect("a directory");
-        let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
-        let shared = Arc::clone(&db.shared);
-        drop(db);
-        shared.tasks.change(|state| (state.is_closing, state.is_merging) = (false, true));
-        let flusher = Arc::clone(&shared);
-        let threads = vec![thread::spawn(move || flusher.flush_all())];
-        (dir, Database { _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads }, shared })
-    }
-
-    /// Without this space, the new tables could grow too large to be merged, and the disk would stay full for ever.
-    #[test]
-    fn space_is_kept_free_for_the_merge_of_all_new_tables() {
-        let (_dir, db) = create_database_that_merges();
-        let value = vec![7; 100_000];
-        for _ in 0..10 {
-            let mut batch = Batch::default();
-            batch.insert(Keyspace::Records, "a", value.clone());
-            db.write(batch).expect("written");
-            db.shared.freeze().expect("there is room");
-            drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
-            assert!(db.shared.pending_bytes() >= db.shared.trees[Keyspace::Records as usize].disk_space());
-        }
-        assert_eq!(db.free_min(), 0, "nothing is reserved");
-        db.disk_space().keep_free(1);
-        assert!(
-            db.free_min() > 2 * db.shared.pending_bytes(),
-            "backups and recordings leave this space free, too"
-        );
-    }
-
-    /// A merge of large tables takes minutes.
-    #[test]
-    fn writes_continue_while_a_long_merge_is_running() {
-        let (_dir, db) = create_database_that_merges();
-        let write = |key: &str| {
-            let mut batch = Batch::default();
-            batch.insert(Keyspace::Records, key, key);
-            db.write(batch).expect("written");
-        };
-        for _ in 0..2 * RUNS_MAX_WITHOUT_ROOM {
-            write("a");
-            db.shared.freeze().expect("there is room");
-            drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
-        }
-        assert_eq!(db.shared.runs(), 2 * RUNS_MAX_WITHOUT_ROOM);
-        // From now on, each write ends a generation.
-        db.set_memory_max(1);
-        let (done, is_done) = std::sync::mpsc::channel();
-        thread::scope(|scope| {
-            scope.spawn(|| {
-                write("b");
-                done.send(()).expect("the test waits");
-            });
-            let written = is_done.recv_timeout(Duration::from_secs(60));
-            // Otherwise, a writer that waits would never end.
-            db.shared.tasks.change(|state| state.is_closing = true);
-            written.expect("the writer does not wait for the merge");
-        });
-    }
-
-    #[test]
-    fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
-        let (_dir, db) = create_database_that_merges();
-        let (done, is_done) = std::sync::mpsc::channel();
-        thread::scope(|scope| {
-            let _merge = db.shared.trees[Keyspace::Records as usize].get_version_history_lock();
-            scope.spawn(|| {
-                let mut batch = Batch::default();
-                batch.insert(Keyspace::Records, "a", "value");
-                db.write(batch).expect("written");
-                done.send(db.get(Keyspace::Records, b"b").expect("read")).expect("the test waits");
-            });
-            assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(None));
-        });
-    }
-
-    #[test]
-    fn the_tables_of_several_flushes_are_merged_at_once() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
-        let tree = &db.shared.trees[Keyspace::Records as usize];
-        let (first, merged) = (tree.next_table_id(), u64::from(db.shared.limits().merged_flushes));
-        for _ in 0..4 * merged {
-            let mut batch = Batch::default();
-            ["a", "z"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, key));
-            db.write(batch).expect("written");
-            db.flush();
-        }
-        let merges = tree.next_table_id() - first - 4 * merged;
-        assert!((1..=4).contains(&merges), "{merges} merges of {merged} tables");
-    }
-
-    #[test]
-    fn pauses_end_before_the_writer_would_have_to_wait() {
-        for limits in [Limits::of_disk(1 << 30), Limits::of_disk(1 << 40)] {
-            let (full, due) = (limits.memory_bytes, usize::from(limits.merged_flushes));
-            assert!(!limits.is_backlog(1, full / 8, 0), "a flush has just begun");
-            assert!(!limits.is_backlog(0, full / 2, due), "a merge has just begun");
-            assert!(limits.is_backlog(1, full / 2, 0));
-            assert!(limits.is_backlog(FROZEN_MAX, 0, 0));
-            assert!(limits.is_backlog(0, 0, RUNS_WITHOUT_PAUSE));
-        }
-    }
-
-    #[test]
-    fn a_database_has_slack_until_its_disk_is_nearly_full() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
-        assert!(db.shared.slack.exists() || db.shared.is_room_scarce());
-        db.disk_space().keep_free(u64::MAX / 2);
-        assert!(!db.shared.slack.exists());
-    }
-}
+mod tests;

@@ -15,6 +15,7 @@ use std::mem;
 use bytes::BytesMut;
 use lsm_tree::Slice;
 
+use super::removals::Removal;
 use super::{Database, EngineError, KEYSPACES, Keyspace};
 
 const HEAD_BYTES: usize = 8;
@@ -64,6 +65,10 @@ impl Batch {
 
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub fn removals(&self, sequence: u64) -> impl Iterator<Item = Removal> {
+        self.changes.iter().filter_map(move |change| Removal::of(sequence, change))
     }
 
     pub fn encode(&self, into: &mut Vec<u8>) {

@@ -117,6 +117,12 @@ impl Maps {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
 
+    /// Returns the last change of a key, with the sequence number of its batch.
+    pub fn latest(&self, keyspace: Keyspace, key: Slice) -> Option<(u64, Option<Slice>)> {
+        let Version { sequence, value } = &self.keyspaces[keyspace as usize].get(&key.into())?.latest;
+        Some((*sequence, value.clone()))
+    }
+
     /// Returns all entries of a keyspace in order, with the sequence numbers of their batches.
     pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = (&Slice, u64, &Option<Slice>)> {
         let map = &self.keyspaces[keyspace as usize];

@@ -30,7 +30,7 @@ impl DatabaseState {
 
     /// Divides and merges the upper levels until this changes nothing. Each time, the remaining tables are smaller, and so
     /// are their parts.
-    fn merge_in_pieces(&self, keyspace: Keyspace) -> Result<(), EngineError> {
+    pub fn merge_in_pieces(&self, keyspace: Keyspace) -> Result<(), EngineError> {
         let mut before = u64::MAX;
         loop {
             let upper: u64 = self.level_bytes(keyspace).iter().rev().skip(1).sum();

@@ -2,9 +2,9 @@
 //! its compaction are used. The memory, the journal and the snapshots are implemented in this crate.
 
 use std::fs::{self, DirEntry, File};
-use std::io::{self, BufReader};
-use std::ops::{Bound, RangeBounds};
-use std::os::unix::fs::FileExt;
+use std::io::{self, Read};
+use std::ops::Bound;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -14,16 +14,15 @@ use lsm_tree::config::{
 };
 use lsm_tree::table::filter::standard_bloom::Builder as BloomFilter;
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, InternalValue, SeqNo,
+    AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, DescriptorTable, InternalValue, SeqNo,
     SequenceNumberCounter, Slice, Table, Tree, ValueType,
 };
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
-use super::damaged_tables::{self, Gaps};
 use super::memory::is_empty;
 use super::pacing::{PacedMerges, Pacer, Slack};
-use crate::file_system::sync_directory;
+use crate::file_system::{DIRECT_IO, is_unreadable, replace, sync_directory};
 use crate::sync::lock;
 
 /// The size of the block cache for all keyspaces.
@@ -41,7 +40,7 @@ pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
 pub type TableEntries = Box<dyn Iterator<Item = lsm_tree::Result<(Slice, Slice)>> + Send>;
 
-type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<Slice>> + Send + Sync;
+type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 
 /// The caches that the trees of all keyspaces share.
 pub struct Caches {
@@ -63,7 +62,10 @@ impl Default for Caches {
 impl Caches {
     /// Returns an error if a part of the tree is missing, so that it is not treated as an empty tree.
     pub fn open(&self, path: &Path) -> Result<Tree, EngineError> {
-        check_version(path)?;
+        let files = listed_tables(path)?.into_iter().map(|table| path.join("tables").join(table.to_string()));
+        if let Some(file) = files.into_iter().find(|file| file.try_exists().is_ok_and(|exists| !exists)) {
+            return Err(EngineError::damaged(&file, "it is gone"));
+        }
         // The previous process may have been killed before it has made this list durable. From now on, the journal and the tables that
         // the list replaces are deleted.
         sync_directory(path)
@@ -81,10 +83,9 @@ impl Caches {
             .with_compaction_filter_factory(Some(merges.clone()));
         let opened = config.open().map_err(|error| match error {
             lsm_tree::Error::Io(error) if !EngineError::is_io_damage(&error) => error.into(),
-            lsm_tree::Error::Unrecoverable => {
-                EngineError::damaged(path, "a table that its list names is gone")
+            error => {
+                EngineError::damaged(path, format!("a table is cut short, or its end is damaged ({error:?})"))
             }
-            error => EngineError::damaged(path, format!("a table cannot be opened: {error:?}")),
         });
         let AnyTree::Standard(tree) = opened? else {
             return Err(EngineError::damaged(path, "it has values in files of their own"));
@@ -182,30 +183,80 @@ fn undo_failed_change(tree: &Tree) -> Result<(), EngineError> {
     Ok(sync_directory(path)?)
 }
 
-/// Returns an error if the list of tables is damaged. `lsm-tree` stores a checksum of this list, but never checks it.
-/// With one flipped bit, `lsm-tree` could read a shorter list, and would then delete the tables that are not in it.
-fn check_version(path: &Path) -> Result<(), EngineError> {
+/// Returns the numbers of the tables that the list in `path` names. `lsm-tree` stores a checksum of this list, but never checks
+/// it. With one flipped bit, it could read a shorter list, and would then delete the tables that are not in it.
+pub fn listed_tables(path: &Path) -> Result<Vec<u64>, EngineError> {
     let (current, number) = current(path)?;
-    let name = path.join(format!("v{number}"));
-    let list = fs::read(&name).map_err(|_| EngineError::damaged(&name, "it cannot be read"))?;
-    match fs::read(current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes()) {
-        true => Ok(()),
-        false => Err(EngineError::damaged(&name, "the list of tables is not what was written")),
-    }
+    let list = fs::read(path.join(format!("v{number}"))).unwrap_or_default();
+    let is_whole = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
+    let reason = format!("it does not match the list of tables v{number} beside it, or that is gone");
+    is_whole.then(|| parse_list(&list)).flatten().ok_or_else(|| EngineError::damaged(&current, reason))
 }
 
-/// Compares each table of `tree` with its checksum.
-pub fn check_tables(tree: &Tree) -> Result<(), EngineError> {
-    let folder = tree.tree_config().path.join("tables");
-    for table in tree.current_version().iter_tables() {
-        let name = folder.join(table.id().to_string());
-        let mut hash = Xxh3Default::new();
-        io::copy(&mut BufReader::with_capacity(1 << 20, File::open(&name)?), &mut hash)?;
-        if hash.digest128() != table.checksum().into_u128() {
-            return Err(EngineError::damaged(&name, "it is not what was written"));
+/// The list ends with a table of its sections: position (8 bytes), length (8), length of the name (2), and name. The section
+/// `tables` has the levels, their runs and their tables, each after their number.
+fn parse_list(list: &[u8]) -> Option<Vec<u64>> {
+    const TABLE_BYTES: usize = 33;
+    let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;
+    let position = u64::from_le_bytes(*list.get(name.checked_sub(16)?..)?.first_chunk()?);
+    let (mut rest, mut tables) = (list.get(usize::try_from(position).ok()?..)?, Vec::new());
+    for _level in 0..*rest.split_off_first()? {
+        for _run in 0..*rest.split_off_first()? {
+            for _ in 0..u32::from_le_bytes(*rest.split_off(..4)?.first_chunk()?) {
+                tables.push(u64::from_le_bytes(*rest.split_off(..TABLE_BYTES)?.first_chunk()?));
+            }
         }
     }
-    Ok(())
+    Some(tables)
+}
+
+/// Lets the list of tables in `path` name another checksum for a table. No tree may use the list.
+pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(), EngineError> {
+    let (current, number) = current(path)?;
+    let mut list = fs::read(path.join(format!("v{number}")))?;
+    let at = list.windows(16).position(|bytes| bytes == old.into_u128().to_le_bytes());
+    let at = at.ok_or_else(|| EngineError::damaged(path, "its list lacks a table"))?;
+    list[at..at + 16].copy_from_slice(&new.into_u128().to_le_bytes());
+    replace(&path.join(format!("v{}", number + 1)), &list)?;
+    Ok(replace(&current, &[&(number + 1).to_le_bytes()[..], &xxh3_128(&list).to_le_bytes(), &[0]].concat())?)
+}
+
+pub fn check_tables(tree: &Tree) -> Result<(), EngineError> {
+    tree.current_version().iter_tables().try_for_each(|table| check_table(table, |_| true))
+}
+
+/// Compares a table with its checksum. `goes_on` gets the number of bytes of each step, and can end the check early.
+///
+/// The page cache is bypassed if possible: it may hide damage, and holds what clients need.
+pub fn check_table(table: &Table, mut goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
+    const STEP_BYTES: usize = 256 << 10;
+    const ALIGNMENT: usize = 4_096;
+    let path = table.path.as_path();
+    let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
+    let mut file = direct.or_else(|_| File::open(path)).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => EngineError::damaged(path, "it is gone"),
+        _ => error.into(),
+    })?;
+    let (mut hash, mut memory, mut left) =
+        (Xxh3Default::new(), vec![0; STEP_BYTES + ALIGNMENT], file.metadata()?.len());
+    let start = memory.as_ptr().align_offset(ALIGNMENT);
+    let buffer = &mut memory[start..start + STEP_BYTES];
+    while left > 0 {
+        let read = match file.read(buffer) {
+            Ok(0) => break,
+            Err(error) if is_unreadable(&error) => return Err(EngineError::damaged(path, error)),
+            read => read?,
+        };
+        hash.update(&buffer[..read]);
+        left = left.saturating_sub(read as u64);
+        if !goes_on(read as u64) {
+            return Ok(());
+        }
+    }
+    match hash.digest128() == table.checksum().into_u128() {
+        true => Ok(()),
+        false => Err(EngineError::damaged(path, "it is not what was written")),
+    }
 }
 
 /// The tables of a keyspace at one point in time. Their files stay on the disk as long as this value exists.
@@ -215,6 +266,7 @@ pub struct Tables {
     range: Box<dyn Fn(KeyRange) -> TableEntries + Send + Sync>,
     /// The number of flushes whose tables are not merged yet.
     pub runs: usize,
+    pub bytes: u64,
 }
 
 impl Tables {
@@ -225,7 +277,7 @@ impl Tables {
             let runs = version.iter_levels().flat_map(|level| level.iter());
             for table in runs.filter_map(|run| run.get_for_key(key)) {
                 if let Some(found) = table.get(key, SeqNo::MAX, hash)? {
-                    return Ok((!found.key.is_tombstone()).then_some(found.value));
+                    return Ok(Some(found));
                 }
             }
             Ok(None)
@@ -235,27 +287,22 @@ impl Tables {
             let entries = Tree::create_internal_range(version.clone(), &range, SeqNo::MAX, None);
             Box::new(entries.map(|entry| entry.map(|entry| (entry.key.user_key, entry.value))))
         };
-        Self { get: Box::new(get), range: Box::new(range), runs: tree.l0_run_count() }
-    }
-
-    /// Returns what can be read of damaged `tables`. Each lookup reads them from their beginning.
-    pub fn of_damaged(tables: Vec<Table>, gaps: Gaps) -> Self {
-        let range = move |range: KeyRange| -> TableEntries {
-            let is_within = move |entry: &lsm_tree::Result<(Slice, Slice)>| {
-                entry.as_ref().ok().is_none_or(|(key, _)| range.contains(&key.to_vec()))
-            };
-            Box::new(damaged_tables::entries(&tables, &gaps).filter(is_within))
-        };
-        let entries = range.clone();
-        let get = move |key: &[u8]| {
-            let only = Bound::Included(key.to_vec());
-            Ok(entries((only.clone(), only)).next().transpose()?.map(|(_, value)| value))
-        };
-        Self { get: Box::new(get), range: Box::new(range), runs: 0 }
+        Self {
+            get: Box::new(get),
+            range: Box::new(range),
+            runs: tree.l0_run_count(),
+            bytes: tree.disk_space(),
+        }
     }
 
     pub fn get(&self, key: &[u8]) -> Result<Option<Slice>, EngineError> {
-        if key.len() > KEY_BYTES_MAX { Ok(None) } else { Ok((self.get)(key)?) }
+        Ok(self.latest(key)?.and_then(|(_, value)| value))
+    }
+
+    /// Returns the last change of a key, with the sequence number of its batch.
+    pub fn latest(&self, key: &[u8]) -> Result<Option<(u64, Option<Slice>)>, EngineError> {
+        let found = if key.len() > KEY_BYTES_MAX { None } else { (self.get)(key)? };
+        Ok(found.map(|found| (found.key.seqno, (!found.key.is_tombstone()).then_some(found.value))))
     }
 
     pub fn range(&self, range: KeyRange) -> TableEntries {

@@ -24,7 +24,7 @@ use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
 
-use super::{Engine, RecordChange, decode_stored, index_hints};
+use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot, end_of_prefix};
 use crate::error::OpenError;
 
@@ -60,7 +60,7 @@ impl Indexing {
     }
 
     /// Returns the index entries of `key` as disk keys with their values.
-    fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, &'static [u8]> {
+    pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, &'static [u8]> {
         let Some(Record { siblings, .. }) = record else { return BTreeMap::new() };
         let has_several = siblings.versions().len() > 1;
         let of_latest = has_several.then(|| self.disk_keys(key, &siblings.visible(Policy::OneValue)));
@@ -151,22 +151,6 @@ impl Engine {
             tracing::info!(keys, "built the index of keys and of secondary indexes");
         }
         Ok(())
-    }
-
-    /// Builds the index of hints again, and removes the markers of the other indexes, so that they are built again too.
-    /// This is necessary after the journal has lost batches, because the indexes may contain changes that are missing
-    /// in the records. It is also necessary after a crash during this function.
-    pub fn rebuild_indexes(&self) -> Result<(), EngineError> {
-        let mut writer = BatchWriter::new(&self.db, Batch::default());
-        let markers = [MARKER, super::TOMBSTONES_INDEXED, super::HINT_TOTALS];
-        writer.add(|batch| markers.iter().for_each(|marker| batch.remove(Keyspace::Meta, *marker)))?;
-        self.clear(Keyspace::Tombstones, &mut writer)?;
-        self.clear(Keyspace::Hints, &mut writer)?;
-        for entry in self.db.snapshot().iter(Keyspace::Records) {
-            let (disk_key, encoded) = entry?;
-            writer.add(|batch| index_hints(batch, &disk_key, encoded))?;
-        }
-        writer.finish()
     }
 
     fn clear(&self, keyspace: Keyspace, writer: &mut BatchWriter<'_>) -> Result<(), EngineError> {
@@ -311,7 +295,7 @@ fn end_of_bucket(bucket_type: &[u8], bucket: &[u8]) -> Vec<u8> {
     position
 }
 
-fn decode_index_entry(disk_key: &[u8]) -> Option<(Key, Entry)> {
+pub(super) fn decode_index_entry(disk_key: &[u8]) -> Option<(Key, Entry)> {
     let parts = decode_index_key(disk_key)
         .inspect_err(|error| tracing::error!(%error, "skipped an unreadable index entry"))
         .ok()?;

@@ -154,13 +154,17 @@ impl Engine {
         Ok(page)
     }
 
-    /// Returns the digest of the versions of each key, and whether it has hints.
+    /// Returns the digest of the versions of each key, and whether it has hints. The node may agree to reap the keys after this,
+    /// so their removals are made durable.
     pub fn names(&self, keys: &[Key]) -> Result<Vec<RecordSummary>, StorageError> {
         let name = |record: Record| RecordSummary {
             digest: (!record.siblings.is_empty()).then(|| record.siblings.digest()),
             is_owed: !record.hints.is_empty(),
         };
-        yielding(keys).map(|key| Ok(name(self.read(key)?.unwrap_or_default()))).collect()
+        let names = yielding(keys)
+            .map(|key| Ok(name(self.read(key)?.unwrap_or_default())))
+            .collect::<Result<_, _>>()?;
+        self.db.secure_removals(0).map(|()| names).map_err(|_| StorageError::Failed)
     }
 
     /// Returns the partitions that have any records, in order.

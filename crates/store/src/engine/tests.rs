@@ -12,6 +12,7 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::backup::BackupError;
+use crate::database::contains;
 use crate::open::Store;
 use crate::record::encode_with_checksum;
 use crate::salvage::{self, SalvageReport};
@@ -118,20 +119,82 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         assert!(is_told, "nobody has asked for what is damaged");
         drop(store_that_fails);
 
-        let SalvageReport { records, gaps, kept_as } =
-            Store::salvage(dir.path(), &identity()).expect("salvaged");
-        assert!((1..=places.len() as u64).contains(&gaps), "{gaps} gaps of {} places", places.len());
-        // A block of the engine contains a few records. Records in adjacent blocks may be lost with it.
-        let lost = KEYS - records;
-        assert!((1..=40 * places.len() as u64).contains(&lost), "{lost} records are lost");
-        assert!(kept_as.is_dir());
-
-        let opened = Store::open(dir.path(), &identity()).expect("whole again");
+        let opened = Store::open(dir.path(), &identity()).expect("repaired in place");
         assert_ne!(opened.store, store, "it must not pass for the store that it was");
-        assert!(opened.cluster.is_none(), "it asks the others");
-        assert_eq!(count_intact(&opened.engine), records, "what could be read is as it was");
-        assert!(opened.start(PARTITIONS, |_| ()).is_ok());
+        let gaps = Gaps::read(opened.engine.path()).expect("noted").tokens;
+        assert!((1..=places.len()).contains(&gaps.len()), "{gaps:?} of {} places", places.len());
+        // A block of the engine contains a few records. Records in adjacent blocks may be lost with it.
+        let in_gaps = (0..KEYS).filter(|n| contains(&gaps, key(*n).token().0)).count() as u64;
+        let lost = KEYS - count_intact(&opened.engine);
+        assert!(0 < lost && lost <= in_gaps && in_gaps <= 40 * places.len() as u64, "{lost} of {in_gaps}");
+        let is_whole =
+            |n: u64| contains(&gaps, key(n).token().0) || opened.engine.read(&key(n)) == Ok(Some(record(n)));
+        assert!((0..KEYS).all(is_whole));
+        assert_eq!(opened.engine.db.snapshot().iter(Keyspace::Index).count() as u64, KEYS - lost);
+        assert!(!file_names(&dir).iter().any(|name| name.starts_with("engine.")), "no copy is made");
     }
+}
+
+/// The values are in one table, and their removals in the journal or in a later table, which `damage` takes away.
+fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Path)) {
+    let dir = TempDir::new().expect("a directory");
+    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let (engine, path) = (&opened.engine, opened.engine.path().to_owned());
+    (0..40).for_each(|n| commit(engine, &key(n), Some(&record(n))));
+    engine.db.flush();
+    (0..10).for_each(|n| commit(engine, &key(n), None));
+    (5..10).for_each(|n| commit(engine, &key(2 * n), Some(&hint_or_tombstone(2 * n))));
+    engine.names(&[key(0)]).expect("the node agrees to reap");
+    if is_flushed {
+        engine.db.flush();
+    }
+    drop(opened);
+    damage(&path);
+    let open = || Store::open(dir.path(), &identity());
+    let opened =
+        open().or_else(|_| Store::salvage(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
+    let is_found =
+        |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|it| it.siblings.is_found());
+    assert_eq!(
+        Vec::from_iter((0..40).filter(is_found)),
+        Vec::from_iter([11, 13, 15, 17].into_iter().chain(19..40))
+    );
+
+    // The numbers of the lost batches are used again. The old removals must not count against these writes.
+    commit(&opened.engine, &key(9), Some(&record(9)));
+    drop(opened);
+    fs::remove_file(dir.path().join("boot")).expect("removed");
+    assert_eq!(open().expect("repaired").engine.read(&key(9)), Ok(Some(record(9))));
+}
+
+#[test]
+fn damage_uncovers_no_deleted_value() {
+    check_that_deleted_values_stay_deleted(true, |engine| {
+        fs::remove_file(engine.join("records/tables/2")).expect("removed");
+    });
+    check_that_deleted_values_stay_deleted(false, |engine| {
+        let files = fs::read_dir(engine).expect("listed").map(|entry| entry.expect("listed").path());
+        files
+            .filter(|file| file.extension().is_some_and(|it| it == "wal"))
+            .for_each(|file| fs::write(file, []).expect("cut"));
+    });
+}
+
+#[test]
+fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
+    let dir = TempDir::new().expect("a directory");
+    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    let engine = &opened.engine;
+    fill(engine, record);
+    (1..KEYS).for_each(|n| commit(engine, &key(n), None));
+    let (before, number) = (engine.db.usage(), engine.db.request_compaction());
+    while engine.db.usage().compaction_ended < number {
+        std::thread::yield_now();
+    }
+    let now = engine.db.usage();
+    assert!(before.deleted_bytes > 512 * KEYS && now.deleted_bytes == 0, "{before:?} {now:?}");
+    assert!(now.store_bytes < 64 << 10, "{before:?} {now:?}");
+    assert_eq!(count_intact(engine), 1);
 }
 
 /// An index with a gap would hide existing records: their hints would never be delivered, and tombstones would stay
@@ -163,7 +226,7 @@ fn a_damaged_index_is_rebuilt_from_the_records() {
 #[test]
 fn a_start_completes_an_interrupted_salvage() {
     let (dir, store) = create_damaged_directory(hint_or_tombstone, "records", &[33]);
-    let (records, _) = salvage::make_copy(dir.path(), &identity()).expect("copied");
+    let (records, _) = salvage::make_copy(dir.path()).expect("copied");
     let kept_as = salvage::set_damaged_aside(dir.path()).expect("renamed");
 
     let opened = Store::open(dir.path(), &identity()).expect("the copy is complete");
@@ -178,10 +241,8 @@ fn a_start_completes_an_interrupted_salvage() {
 #[test]
 fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_its_place() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    let copied = salvage::make_copy(dir.path(), &identity()).expect("copied");
-    // Without its boot file, the directory counts as one that has lost data. Such a start reads all records.
-    let refused = Store::open(dir.path(), &identity()).map(|_| ());
-    assert!(matches!(refused, Err(OpenError::Blocks { .. })), "{refused:?}");
+    let copied = salvage::make_copy(dir.path()).expect("copied");
+    drop(Store::open(dir.path(), &identity()).expect("a block within a table is not looked at"));
     assert!(!file_names(&dir).contains(&"engine.salvaged".into()), "later writes would be missing in it");
     let SalvageReport { records, gaps, .. } = Store::salvage(dir.path(), &identity()).expect("salvaged");
     assert_eq!((records, gaps), copied);
@@ -202,20 +263,18 @@ fn a_start_looks_for_damage_that_a_commit_has_met() {
     store.submit(StorageRequest { ticket: Ticket(1), op: StorageOp::Apply { key: key(1), update } });
     assert!(done.iter().any(|completion| completion == StorageCompletion::SyncFailed));
     drop(store);
-    let refused = Store::open(dir.path(), &identity()).map(|_| ());
-    assert!(matches!(refused, Err(OpenError::Blocks { .. })), "{refused:?}");
+    let opened = Store::open(dir.path(), &identity()).expect("the index is built again");
+    assert!(opened.engine.db.snapshot().iter(Keyspace::Hints).all(|entry| entry.is_ok()));
 }
 
 /// A part of a copy could take all the space that other programs need.
 #[test]
 fn a_failed_salvage_leaves_no_part_of_a_copy() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    // The salvage cannot remove this directory.
-    fs::remove_file(dir.path().join("boot"))
-        .and_then(|()| fs::create_dir(dir.path().join("boot")))
-        .expect("replaced");
+    // The copy cannot take its name.
+    std::os::unix::fs::symlink("nowhere", dir.path().join("engine.salvaged")).expect("created");
     assert!(Store::salvage(dir.path(), &identity()).is_err());
-    assert!(!file_names(&dir).iter().any(|name| name.starts_with("engine.")), "{:?}", file_names(&dir));
+    assert!(!file_names(&dir).contains(&"engine.tmp".into()), "{:?}", file_names(&dir));
 }
 
 /// While a start handles a loss, the engine can flush its memory and free the damaged part of its journal.
@@ -231,7 +290,7 @@ fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     bytes[8 * 4096..9 * 4096].fill(0);
     fs::write(&journal, bytes).expect("written");
 
-    // The start ends early, because it cannot remove this directory.
+    // The start ends early, because it cannot read this file.
     fs::create_dir(dir.path().join("cluster")).expect("created");
     assert!(Store::open(dir.path(), &identity()).is_err());
     let (db, found) = Database::open(&path).expect("readable");
@@ -289,7 +348,7 @@ fn a_failed_backup_of_a_damaged_store_is_removed() {
     let backups = TempDir::new().expect("a directory");
     let opened = Store::open(dir.path(), &identity()).expect("a block within a table is not looked at");
     let refused = opened.engine.back_up(&backups.path().join("monday"));
-    assert!(matches!(refused, Err(BackupError::Engine { .. })), "{refused:?}");
+    assert!(matches!(refused, Err(BackupError::Damaged)), "{refused:?}");
     assert_eq!(file_names(&backups), [""; 0]);
 }
 

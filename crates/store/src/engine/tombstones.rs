@@ -2,6 +2,7 @@
 //! complete is written last. So if a crash or a damaged block interrupts the building, the next start builds it again.
 
 use cartwheel_core::replica::Record;
+use lsm_tree::Slice;
 
 use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace};
@@ -22,6 +23,12 @@ pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before
     }
 }
 
+/// Writes the record again too, because each entry of this index marks all earlier batches of its key as removed.
+pub fn reindex_tombstone(batch: &mut Batch, disk_key: Slice, encoded: Slice) {
+    batch.insert(Keyspace::Records, disk_key.clone(), encoded);
+    batch.insert(Keyspace::Tombstones, disk_key, []);
+}
+
 impl Engine {
     /// Builds the index if it is incomplete. A failure is logged, and the next start tries again. Until then,
     /// tombstones that are missing in the index are kept.
@@ -40,8 +47,8 @@ impl Engine {
         let (mut found, mut writer) = (0, BatchWriter::new(&self.db, Batch::default()));
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
-            if decode_stored(&disk_key, encoded).is_some_and(|(_, record)| is_reapable(&record)) {
-                writer.add(|batch| batch.insert(Keyspace::Tombstones, disk_key, []))?;
+            if decode_stored(&disk_key, encoded.clone()).is_some_and(|(_, record)| is_reapable(&record)) {
+                writer.add(|batch| reindex_tombstone(batch, disk_key, encoded))?;
                 found += 1;
             }
         }

@@ -161,7 +161,11 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
             fs::read_dir(&dir).expect("a directory").map(|entry| entry.expect("an entry").file_name());
         let mut names: Vec<String> = names.map(|name| name.to_string_lossy().into_owned()).collect();
         names.sort();
-        assert_eq!(names, ["LOCK", "boot", "cluster", "engine", "flight", "identity"], "after {done} steps");
+        assert_eq!(
+            names,
+            ["LOCK", "boot", "cluster", "cluster.copy", "engine", "flight", "identity"],
+            "after {done} steps"
+        );
         let text = fs::read_to_string(Identity::path(&dir)).expect("text");
         assert!(text.contains("\nformat = 2\n"), "releases before it refuse: {text}");
     }
@@ -177,5 +181,5 @@ fn a_store_that_lost_batches_of_the_old_journal_gets_a_new_id() {
     fs::write(&path, bytes).expect("written");
     let opened = Store::open(&dir, &identity()).expect("it opens");
     assert_ne!(opened.store, store);
-    assert!(opened.cluster.is_none(), "it asks the others");
+    assert!(opened.cluster.is_some() && crate::database::Gaps::read(opened.engine.path()).is_some());
 }

@@ -212,3 +212,22 @@ fn a_page_of_zeros_is_reported_or_harmless() {
 fn a_truncated_file_is_reported_or_harmless() {
     damage_each_file("end", |whole| [0, 1, 2].map(|part| whole[..whole.len() * part / 3].to_vec()).into());
 }
+
+#[test]
+fn a_damaged_index_is_built_again_and_the_store_stays_the_same() {
+    let (original, store, held) = create_filled_directory();
+    for index in ["hints", "tombstones", "index"] {
+        let dir = temporary_directory();
+        copy(original.path(), dir.path());
+        let tables = fs::read_dir(dir.path().join("engine").join(index).join("tables")).expect("listed");
+        let tables: Vec<PathBuf> = tables.map(|entry| entry.expect("listed").path()).collect();
+        assert!(!tables.is_empty(), "{index}");
+        for table in tables {
+            let mut bytes = fs::read(&table).expect("readable");
+            bytes[40] ^= 1;
+            fs::write(table, bytes).expect("written");
+        }
+        let restarted = restart(dir.path(), &held);
+        assert_eq!((restarted.store, restarted.missing), (store, 0), "{index}");
+    }
+}

@@ -92,10 +92,17 @@ fn a_foreign_directory_is_refused_and_not_changed() {
 }
 
 #[test]
-fn engine_data_without_an_identity_is_foreign() {
+fn a_lost_or_edited_identity_is_taken_from_the_engine() {
     let dir = create_store();
-    fs::remove_file(dir.path().join("identity")).expect("removed");
-    assert!(matches!(open_error(dir.path(), &identity()), OpenError::Foreign { .. }));
+    let (path, before) = (dir.path().join("identity"), open(dir.path()).store);
+    let text = fs::read_to_string(&path).expect("text");
+    fs::remove_file(&path).expect("removed");
+    let other = cartwheel_store::Identity { node: "beta".into(), ..identity() };
+    assert!(matches!(open_error(dir.path(), &other), OpenError::OtherNode { .. }));
+    assert_eq!(open(dir.path()).store, before);
+    fs::write(&path, text.replace("node = alpha", "node = alphb")).expect("written");
+    assert_eq!(open(dir.path()).store, before);
+    assert_eq!(fs::read_to_string(&path).expect("text"), text);
 }
 
 #[test]
@@ -119,17 +126,12 @@ fn a_later_format_is_refused() {
 
 /// With a lower boot number, the store would issue the same dots again.
 #[test]
-fn an_edited_file_gives_the_store_a_new_id() {
-    for (name, line, edited) in
-        [("boot", "number = ", "number = 1"), ("identity", "node = alpha", "node = alphb")]
-    {
-        let dir = create_store();
-        let before = open(dir.path()).store;
-        let path = dir.path().join(name);
-        let text = fs::read_to_string(&path).expect("text");
-        fs::write(&path, text.replace(line, edited)).expect("written");
-        assert_ne!(open(dir.path()).store, before, "{name}");
-    }
+fn an_edited_boot_file_gives_the_store_a_new_id() {
+    let dir = create_store();
+    let (path, before) = (dir.path().join("boot"), open(dir.path()).store);
+    let text = fs::read_to_string(&path).expect("text");
+    fs::write(&path, text.replace("number = ", "number = 1")).expect("written");
+    assert_ne!(open(dir.path()).store, before);
 }
 
 #[test]

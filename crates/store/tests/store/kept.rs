@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::storage::{StorageError, StorageOp};
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_store::{OpenError, OpenedStore, Store};
 use tempfile::TempDir;
 
@@ -39,7 +39,7 @@ fn the_last_saved_state_is_there_at_the_next_start() {
 }
 
 #[test]
-fn a_damaged_state_is_ignored() {
+fn a_damaged_state_is_replaced_by_its_copy() {
     let dir = TempDir::new().expect("a directory");
     start(dir.path()).save_cluster(save(cluster(3))).expect("kept");
     let good = fs::read(file(dir.path())).expect("a file");
@@ -47,10 +47,11 @@ fn a_damaged_state_is_ignored() {
         let mut bad = good.clone();
         bad[bit / 8] ^= 1 << (bit % 8);
         fs::write(file(dir.path()), bad).expect("written");
-        assert_eq!(open(dir.path()).cluster, None, "bit {bit}");
+        assert_eq!(open(dir.path()).cluster, Some(cluster(3)), "bit {bit}");
     }
     for len in [0, 1, 4, good.len() - 1] {
         fs::write(file(dir.path()), &good[..len]).expect("written");
+        fs::write(dir.path().join("cluster.copy"), &good[..len]).expect("written");
         assert_eq!(open(dir.path()).cluster, None, "cut to {len} bytes");
     }
     let store = start(dir.path());
@@ -85,16 +86,33 @@ fn a_failed_store_saves_no_state() {
     assert_eq!(open(dir.path()).cluster, Some(cluster(3)));
 }
 
-/// With the old cluster state, the store would look as if it had all later data.
 #[test]
-fn a_store_that_lost_its_data_has_no_cluster_state() {
+fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_that_names_its_new_id() {
     for lost in ["engine", "boot"] {
         let dir = TempDir::new().expect("a directory");
         start(dir.path()).save_cluster(save(cluster(3))).expect("kept");
         let path = dir.path().join(lost);
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.expect("removed");
-        assert_eq!(open(dir.path()).cluster, None, "{lost}");
-        assert_eq!(open(dir.path()).cluster, None, "{lost}, and it stays so");
+        let reports_loss = || {
+            let (sender, done) = std::sync::mpsc::channel();
+            drop(open(dir.path()).start_stepped(8, move |completions| drop(sender.send(completions)), || ()));
+            let partitions = (0..8).map(cartwheel_core::ring::Partition).collect();
+            done.recv()
+                .expect("news")
+                .contains(&StorageCompletion::Damaged { partitions, may_hold_reaped: false })
+        };
+        assert!(reports_loss() && reports_loss(), "{lost}");
+        if lost == "boot" {
+            fs::remove_file(dir.path().join("engine/gaps")).expect("removed");
+            drop(open(dir.path()));
+            assert!(dir.path().join("engine/gaps").exists(), "the loss is not forgotten with its file");
+        }
+        let mut opened = open(dir.path());
+        let mut state = opened.cluster.take().expect("the state outlives the data");
+        let node = *state.members.keys().next().expect("a member");
+        state.members.update(node, |member| _ = member.boots.entry(opened.store).or_default());
+        TestStore::start(opened).save_cluster(save(state)).expect("kept");
+        assert!(!reports_loss(), "{lost}");
     }
 }
 

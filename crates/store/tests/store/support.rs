@@ -77,7 +77,9 @@ pub fn values(siblings: &Siblings) -> Vec<String> {
 
 /// Removes the completions that the store sends without a request.
 pub fn without_holds(mut done: Vec<StorageCompletion>) -> Vec<StorageCompletion> {
-    done.retain(|completion| !matches!(completion, StorageCompletion::Holds { .. }));
+    done.retain(|completion| {
+        !matches!(completion, StorageCompletion::Holds { .. } | StorageCompletion::Damaged { .. })
+    });
     done
 }
 

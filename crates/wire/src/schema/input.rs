@@ -63,7 +63,7 @@ schema! {
     message Peer { from: fixed64 = 1, message: Option<Envelope> = 2 }
 
     message Completion {
-        /// The ticket of the operation. For `Synced`, all operations up to this ticket are durable. For `Holds` and `SyncFailed`,
+        /// The ticket of the operation. For `Synced`, all operations up to this ticket are durable. For other news,
         /// it is 0.
         ticket: uint64 = 1,
         completed: oneof Outcome {
@@ -87,6 +87,10 @@ schema! {
             SiblingsTooLarge: uint64 = 17,
             /// The number of commits that the store holds durably.
             Holds: uint64 = 18,
+            /// The partitions in which the store lacks records.
+            Gaps(Partitions) = 19,
+            /// The same, if the store may also hold values whose tombstones were reaped.
+            UncheckedGaps(Partitions) = 20,
         },
     }
 }

@@ -36,6 +36,21 @@ impl Gossip {
         }
     }
 
+    /// A damaged store is used like any other, unless it `may_hold_reaped` values. Without a saved state of the cluster, the
+    /// node first has to learn whether it has peers.
+    pub fn on_store_damaged(&mut self, cx: &mut Cx, may_hold_reaped: bool) {
+        self.is_store_damaged = true;
+        // The dots of these boots name the old id.
+        cx.env.lone_writes.boots = None;
+        let has_peers = cx.env.boot.cluster.is_some() && cx.env.cluster.active().any(|node| node != cx.me());
+        if self.is_ready() {
+            self.set_lost(cx, true);
+        } else if may_hold_reaped && has_peers && !cx.has(Flaw::RemainsTakenForLatest) {
+            self.startup.remaining_data = RemainingData::Untrusted { since: cx.time() };
+            self.start_yielding(cx, cx.env.boot.number);
+        }
+    }
+
     /// Checks whether the cluster has relied on something that this node had saved, and that its disk lacks: a ring, or
     /// the fence of a reaping. A node that was joining when it saved its state may not have been asked for the fence.
     fn has_forgotten_its_consent(&self, cx: &Cx, theirs: &Cluster) -> bool {
@@ -56,6 +71,10 @@ impl Gossip {
         let has_missed_steps =
             own.is_active(me) && theirs.ring.epoch().0 > own.ring.epoch().0.saturating_add(1);
         theirs.is_active(me) && (has_missed_steps || Self::last_boot_of_unknown_store(cx, theirs).is_some())
+    }
+
+    pub fn yields_for_damage(&self, env: &Env) -> bool {
+        self.startup.is_damaged(env)
     }
 
     pub(super) fn keeps_old_data(&self) -> bool {

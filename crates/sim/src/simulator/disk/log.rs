@@ -1,7 +1,7 @@
 //! Stores the recent updates of a simulated disk in the journal that real nodes write. Its directory can lose power.
 //!
 //! A batch of the journal contains only the numbers of its updates. This module keeps the updates themselves, each with
-//! the record that it replaced, to undo those that a restart does not find. Old ones are in tables, which lose nothing.
+//! the record that it replaced, to undo those that a restart does not find. Old ones are in tables.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -98,6 +98,10 @@ impl Log {
         self.applied += 1;
         self.applied_ticket = update.ticket;
         self.recent.push_back(LoggedUpdate { number: self.applied, ..update });
+    }
+
+    pub fn next_number(&self) -> u64 {
+        self.applied + 1
     }
 
     /// Forgets the updates of `key`. A fault has wiped the key, so a power cut must not restore an older state. The node

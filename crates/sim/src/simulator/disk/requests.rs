@@ -3,10 +3,13 @@
 
 use std::ops::Bound;
 
+use std::sync::Arc;
+
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
 use cartwheel_core::coverage::{EntryPage, Indexer, Scan};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::{Change, Record, Update, UpdateError};
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{
@@ -98,17 +101,24 @@ impl Disk {
                 StorageCompletion::Found { ticket, result: attempt(fails, || self.scan(&scan, indexer)) }
             }
             StorageOp::Names { keys } => {
+                self.removals.secured = self.log.known_synced();
                 let result = attempt(fails, || keys.iter().map(|key| self.name(key)).collect()).flatten();
                 StorageCompletion::Names { ticket, result }
             }
             StorageOp::SaveCluster { cluster } => {
-                StorageCompletion::Saved { ticket, result: attempt(fails, || self.cluster = Some(cluster)) }
+                StorageCompletion::Saved { ticket, result: attempt(fails, || self.save_cluster(cluster)) }
             }
             StorageOp::Apply { key, update } => {
                 let result = attempt(fails, || self.try_apply(ticket, &key, &update)).flatten();
                 StorageCompletion::Applied { ticket, result }
             }
         }
+    }
+
+    fn save_cluster(&mut self, cluster: Arc<Cluster>) {
+        self.removals.secured = self.log.known_synced();
+        self.gaps.take_if(|_| cluster.members.values().any(|member| member.boots.contains_key(&self.store)));
+        self.cluster = Some(cluster);
     }
 
     /// The result is visible at once, and durable after the next sync. The update fails if the record is damaged, or

@@ -8,7 +8,7 @@ use crate::simulator::disk::Disk;
 use crate::simulator::disk_errors::ErrorRate;
 use crate::simulator::event_seeds::{DiskWork, Subject};
 use crate::simulator::fault_log::{Origin, Strike};
-use crate::simulator::{Event, Simulator};
+use crate::simulator::{Event, Process, Simulator};
 
 const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 
@@ -133,7 +133,23 @@ impl Simulator<'_> {
         }
         _ = self.crash(node, lasts);
         let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
-        let loss = self.processes[node as usize].disk.damage(what, &mut draws);
+        // The blocks of different nodes have no key in common, so all of them together take one copy of each.
+        let share = u64::MAX / self.processes.len() as u64;
+        let Process { disk, copies, .. } = &mut self.processes[node as usize];
+        let earlier: Vec<&Disk> =
+            copies.iter().map(|(_, copy)| copy).filter(|copy| copy.store == disk.store).collect();
+        let loss = match what {
+            DiskDamage::Block => {
+                let (parts, first) = (1 << draws.below(3), share * u64::from(node));
+                let first = first + share / parts * draws.below(parts);
+                let earlier = earlier.get(draws.index(earlier.len() + 1));
+                disk.damage_tables(first..=first + share / parts - 1, earlier.copied())
+            }
+            DiskDamage::Table => {
+                disk.damage_tables(0..=u64::MAX, earlier.get(draws.index(earlier.len().max(1))).copied())
+            }
+            _ => disk.damage(what, &mut draws),
+        };
         self.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cartwheel_core::Quorum;
 
-use crate::scenario::{ClusterSpec, Fault, QuorumSpec, Scenario, Span, Trigger};
+use crate::scenario::{ClusterSpec, DiskDamage, Fault, QuorumSpec, Scenario, Span, Trigger};
 
 pub(super) const NO_LOSS_LEFT: &str =
     "the fault budget allowed no further node to lose data (at most W - 1 may)";
@@ -14,6 +14,7 @@ pub(super) const NO_LOSS_LEFT: &str =
 /// - Acknowledged writes are on the disks of W different nodes, so at most W - 1 nodes may lose data. W is
 ///   the lowest value of all buckets: if some keys have only one home, no node may lose data. Without anti-entropy,
 ///   nodes do not find out what a disk has lost, so no node may lose data then either.
+/// - Damaged blocks take one copy of each key, on however many nodes they are. Together they count as one node.
 /// - When the cluster has healed, W - 1 nodes may lose data again. Such faults wait for [`Trigger::Healed`].
 /// - Crashes without a loss of the disk lose no data. But W nodes must be up for writes to succeed. At most `nodes - W`
 ///   nodes may therefore be down at the same time (one of three, for N = 3 and W = 2).
@@ -112,7 +113,10 @@ impl Budget {
 
 /// Returns the nodes that can lose data by `fault`. A rollback of all nodes names none: it is no loss that peers could make up for.
 pub(in crate::simulator) fn lossy_nodes(fault: &Fault) -> &[u32] {
+    /// No node has this number.
+    const ALL_BLOCKS: &[u32] = &[0];
     match fault {
+        Fault::DamageDisk { what: DiskDamage::Block, .. } => ALL_BLOCKS,
         Fault::WipeDisk { node, .. }
         | Fault::RestoreDisk { node, .. }
         | Fault::StartCopy { node, .. }

@@ -31,6 +31,15 @@ impl RecoveryOracle {
         self.0.insert(node, (0..ring.partitions()).map(Partition).filter(is_home).collect());
     }
 
+    /// `node` lacks the partitions of its gaps, besides those that it had not fetched yet.
+    pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let before = self.0.remove(&node).unwrap_or_default();
+        self.on_disk_lost(snapshot, node);
+        if let (Some(lost), Some(gaps)) = (self.0.get_mut(&node), &snapshot.disk(node).gaps) {
+            lost.retain(|partition| gaps.partitions.contains(partition) || before.contains(partition));
+        }
+    }
+
     /// `node` may reply with the contents of the old copy of its disk.
     pub fn on_disk_restored(&mut self, node: NodeId) {
         self.0.remove(&node);

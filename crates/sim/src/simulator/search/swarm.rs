@@ -2,6 +2,7 @@
 //! tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults at once.
 
 mod bucket_replicas;
+mod damage;
 mod listings;
 mod old_copies;
 mod one_value;
@@ -139,7 +140,7 @@ fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
 fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
     /// Pasts, clocks and the ids of requests do not count towards the limits of the nodes.
     const UNCOUNTED_BYTES: u32 = 16 << 10;
-    let (bytes_max, cluster) = (pick(stream, &[150_u32, 600]), &mut scenario.cluster);
+    let (bytes_max, cluster) = (pick(stream, &[150_u32, 600, 1_500]), &mut scenario.cluster);
     if stream.below(10) != 0 {
         return;
     }

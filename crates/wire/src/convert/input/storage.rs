@@ -75,6 +75,14 @@ convert! {
             = {Completion { ticket, completed: Some(Outcome::Holds(commits)) }}
             encode { let ticket = 0; }
             decode { _ = ticket; }
+        [partitions] {Core::Damaged { partitions, may_hold_reaped: false }}
+            = {Completion { ticket, completed: Some(Outcome::Gaps(schema::Partitions { partitions })) }}
+            encode { let ticket = 0; }
+            decode { _ = ticket; }
+        [partitions] {Core::Damaged { partitions, may_hold_reaped: true }}
+            = {Completion { ticket, completed: Some(Outcome::UncheckedGaps(schema::Partitions { partitions })) }}
+            encode { let ticket = 0; }
+            decode { _ = ticket; }
         [] {Core::SyncFailed} = {Completion { ticket, completed: Some(Outcome::SyncFailed(NoData {})) }}
             encode { let ticket = 0; }
             decode { _ = ticket; }

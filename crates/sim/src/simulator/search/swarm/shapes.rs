@@ -2,7 +2,7 @@
 
 use cartwheel_core::Quorum;
 
-use super::{old_copies, pick, settle, tenths};
+use super::{damage, old_copies, pick, settle, tenths};
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, Fault, KindSpec, Latency, NemesisSpec, NetworkSpec, PopularitySpec,
     Probability, QuorumSpec, Scenario, Span,
@@ -18,6 +18,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         76..78 => draw_many_keys(stream, scenario),
         78..86 => old_copies::draw_lone_writes(stream, scenario),
         86..92 => old_copies::draw_second_loss(stream, scenario),
+        92..108 => damage::draw_blocks_everywhere(stream, scenario),
         _ => {}
     }
     if stream.below(5) == 0 {

@@ -1,0 +1,93 @@
+//! Reports the size and the health of a node's disk.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, UNIX_EPOCH};
+
+use cartwheel_store::{DiskUsage, ScrubProgress};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use crate::client_api::ClientApi;
+use crate::runtime;
+
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskReport {
+    pub disk_bytes: u64,
+    pub free_bytes: u64,
+    /// The node refuses writes with less free space.
+    pub needed_bytes: u64,
+    /// The size of the tables and the journal.
+    pub store_bytes: u64,
+    /// The size of the values that were deleted since the last compaction.
+    pub deleted_bytes: u64,
+    /// The flushes whose tables are not merged yet. Writes slow down with more than ten.
+    pub unmerged_flushes: u64,
+    pub merges: u64,
+    /// The damaged files that the process has found.
+    pub damaged_files: u64,
+    pub scrubs: Rounds,
+    /// The bytes that the last scrub has read, and those that it had to read.
+    pub scrub_bytes_read: u64,
+    pub scrub_bytes: u64,
+    /// The end of the last scrub, in seconds since 1970.
+    pub scrubbed_at: Option<u64>,
+    pub compactions: Rounds,
+}
+
+/// The numbers of the scrubs or compactions that have begun and ended last. They count from 1 after each opening of the store.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rounds {
+    pub begun: u64,
+    pub ended: u64,
+}
+
+/// The response to a request for a scrub or a compaction. That is over when [`Rounds::ended`] has reached its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RoundReport {
+    pub number: u64,
+}
+
+impl ClientApi {
+    /// Returns `None` if the disk hangs, so that the rest of a status is still shown.
+    pub async fn disk_report(&self) -> Option<DiskReport> {
+        let inspector = self.inspector.clone();
+        let health =
+            timeout(DISK_TIMEOUT, runtime::blocking(move || inspector.health())).await.ok()?.ok()??;
+        Some(DiskReport::of(health, self.damaged_files.load(Ordering::Relaxed)))
+    }
+}
+
+impl DiskReport {
+    fn of((usage, scrub): (DiskUsage, ScrubProgress), damaged_files: u64) -> Self {
+        let DiskUsage {
+            disk_bytes,
+            free_bytes,
+            needed_bytes,
+            store_bytes,
+            deleted_bytes,
+            unmerged_flushes,
+            merges,
+            ..
+        } = usage;
+        Self {
+            disk_bytes,
+            free_bytes,
+            needed_bytes,
+            store_bytes,
+            deleted_bytes,
+            unmerged_flushes,
+            merges,
+            damaged_files,
+            scrubs: Rounds { begun: scrub.begun, ended: scrub.ended },
+            scrub_bytes_read: scrub.bytes_read,
+            scrub_bytes: scrub.bytes,
+            scrubbed_at: scrub
+                .ended_at
+                .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
+                .map(|since| since.as_secs()),
+            compactions: Rounds { begun: usage.compaction_begun, ended: usage.compaction_ended },
+        }
+    }
+}

@@ -1,0 +1,136 @@
+use tempfile::TempDir;
+
+use super::*;
+use crate::database::{Batch, Builder, Database};
+
+#[test]
+fn small_disks_have_small_tables_and_early_merges() {
+    let [small, large] = [1 << 30, 1 << 40].map(Limits::of_disk);
+    assert!(small.memory_bytes < large.memory_bytes && small.journal_bytes < large.journal_bytes);
+    assert!(small.table_bytes < large.table_bytes && small.merged_flushes < large.merged_flushes);
+}
+
+#[test]
+fn writes_become_slower_with_each_flush_that_waits_for_a_merge() {
+    let pauses = [5, 10, 11, 15, 20, 40].map(|runs| batch_pause(1 << 20, runs).as_millis());
+    assert_eq!(pauses, [0, 0, 1, 25, 102, 921]);
+}
+
+/// Creates a database without a thread for merges, as if that were busy with a long merge.
+fn create_database_that_merges() -> (TempDir, Database) {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    let shared = Arc::clone(&db.shared);
+    drop(db);
+    shared.tasks.change(|state| (state.is_closing, state.is_merging) = (false, true));
+    let flusher = Arc::clone(&shared);
+    let threads = vec![thread::spawn(move || flusher.flush_all())];
+    (
+        dir,
+        Database { _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads }, shared, repairs: 0 },
+    )
+}
+
+/// Without this space, the new tables could grow too large to be merged, and the disk would stay full for ever.
+#[test]
+fn space_is_kept_free_for_the_merge_of_all_new_tables() {
+    let (_dir, db) = create_database_that_merges();
+    let value = vec![7; 100_000];
+    for _ in 0..10 {
+        let mut batch = Batch::default();
+        batch.insert(Keyspace::Records, "a", value.clone());
+        db.write(batch).expect("written");
+        db.shared.freeze().expect("there is room");
+        drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
+        assert!(db.shared.pending_bytes() >= db.shared.trees[Keyspace::Records as usize].disk_space());
+    }
+    assert_eq!(db.free_min(), 0, "nothing is reserved");
+    db.disk_space().keep_free(1);
+    assert!(
+        db.free_min() > 2 * db.shared.pending_bytes(),
+        "backups and recordings leave this space free, too"
+    );
+}
+
+/// A merge of large tables takes minutes.
+#[test]
+fn writes_continue_while_a_long_merge_is_running() {
+    let (_dir, db) = create_database_that_merges();
+    let write = |key: &str| {
+        let mut batch = Batch::default();
+        batch.insert(Keyspace::Records, key, key);
+        db.write(batch).expect("written");
+    };
+    for _ in 0..2 * RUNS_MAX_WITHOUT_ROOM {
+        write("a");
+        db.shared.freeze().expect("there is room");
+        drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
+    }
+    assert_eq!(db.shared.runs(), 2 * RUNS_MAX_WITHOUT_ROOM);
+    // From now on, each write ends a generation.
+    db.set_memory_max(1);
+    let (done, is_done) = std::sync::mpsc::channel();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            write("b");
+            done.send(()).expect("the test waits");
+        });
+        let written = is_done.recv_timeout(Duration::from_secs(60));
+        // Otherwise, a writer that waits would never end.
+        db.shared.tasks.change(|state| state.is_closing = true);
+        written.expect("the writer does not wait for the merge");
+    });
+}
+
+#[test]
+fn writes_and_reads_continue_while_a_merge_locks_its_tree() {
+    let (_dir, db) = create_database_that_merges();
+    let (done, is_done) = std::sync::mpsc::channel();
+    thread::scope(|scope| {
+        let _merge = db.shared.trees[Keyspace::Records as usize].get_version_history_lock();
+        scope.spawn(|| {
+            let mut batch = Batch::default();
+            batch.insert(Keyspace::Records, "a", "value");
+            db.write(batch).expect("written");
+            done.send(db.get(Keyspace::Records, b"b").expect("read")).expect("the test waits");
+        });
+        assert_eq!(is_done.recv_timeout(Duration::from_secs(60)), Ok(None));
+    });
+}
+
+#[test]
+fn the_tables_of_several_flushes_are_merged_at_once() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    let tree = &db.shared.trees[Keyspace::Records as usize];
+    let (first, merged) = (tree.next_table_id(), u64::from(db.shared.limits().merged_flushes));
+    for _ in 0..4 * merged {
+        let mut batch = Batch::default();
+        ["a", "z"].into_iter().for_each(|key| batch.insert(Keyspace::Records, key, key));
+        db.write(batch).expect("written");
+        db.flush();
+    }
+    let merges = tree.next_table_id() - first - 4 * merged;
+    assert!((1..=4).contains(&merges), "{merges} merges of {merged} tables");
+}
+
+#[test]
+fn pauses_end_before_the_writer_would_have_to_wait() {
+    for limits in [Limits::of_disk(1 << 30), Limits::of_disk(1 << 40)] {
+        let (full, due) = (limits.memory_bytes, usize::from(limits.merged_flushes));
+        assert!(!limits.is_backlog(1, full / 8, 0), "a flush has just begun");
+        assert!(!limits.is_backlog(0, full / 2, due), "a merge has just begun");
+        assert!(limits.is_backlog(1, full / 2, 0));
+        assert!(limits.is_backlog(FROZEN_MAX, 0, 0));
+        assert!(limits.is_backlog(0, 0, RUNS_WITHOUT_PAUSE));
+    }
+}
+
+#[test]
+fn a_database_has_slack_until_its_disk_is_nearly_full() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let db = Builder::new(&dir.path().join("db")).and_then(Builder::finish).expect("a database");
+    assert!(db.shared.slack.exists() || db.shared.is_room_scarce());
+    db.disk_space().keep_free(u64::MAX / 2);
+    assert!(!db.shared.slack.exists());
+}

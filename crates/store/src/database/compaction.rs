@@ -1,0 +1,116 @@
+//! Gives back the space of deleted values. Ordinary merges follow only new writes, so they may never reach these values.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use lsm_tree::AbstractTree;
+use lsm_tree::table::filter::standard_bloom::Builder as BloomFilter;
+
+use super::opening::removals_in_tables;
+use super::removals::Removal;
+use super::tables::DROP_OLD_VERSIONS;
+use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
+use crate::sync::lock;
+
+/// Fewer deleted bytes are never worth a compaction.
+const FREED_BYTES_MIN: u64 = 4 << 20;
+/// When a quarter of the store was deleted, the compaction begins after this time without further deletes.
+const QUIET: Duration = Duration::from_secs(10);
+/// For each share of the store, the longest time from its deletion to the compaction.
+const DELAYS: [(u64, Duration); 2] = [(4, Duration::from_mins(1)), (50, Duration::from_hours(24))];
+/// Larger keyspaces are merged in pieces, because new tables cannot be merged in the meantime.
+const WHOLE_MERGE_BYTES_MAX: u64 = 3 << 30;
+
+/// Decides when a compaction is due.
+#[derive(Default)]
+pub struct Schedule {
+    /// The deleted bytes, and the time since which there were that many.
+    last_change: Option<(u64, Instant)>,
+    /// The time at which each share of [`DELAYS`] was reached.
+    reached: [Option<Instant>; DELAYS.len()],
+}
+
+impl Schedule {
+    pub fn is_due(&mut self, now: Instant, freed_bytes: u64, store_bytes: u64) -> bool {
+        let unchanged = self.last_change.filter(|(bytes, _)| *bytes == freed_bytes);
+        let (_, changed_at) = *self.last_change.insert(unchanged.unwrap_or((freed_bytes, now)));
+        let mut is_due = false;
+        for (reached, (share, delay)) in self.reached.iter_mut().zip(DELAYS) {
+            *reached =
+                (freed_bytes >= FREED_BYTES_MIN.max(store_bytes / share)).then(|| reached.unwrap_or(now));
+            is_due |= reached.is_some_and(|at| now - at >= delay);
+        }
+        is_due || (self.reached[0].is_some() && now - changed_at >= QUIET)
+    }
+}
+
+impl DatabaseState {
+    /// Returns the size of the tables, and of the writes in memory.
+    pub fn store_bytes(&self) -> u64 {
+        let view = self.view();
+        let in_memory: usize = view.generations.iter().map(|generation| generation.read().bytes).sum();
+        view.tables.iter().map(|tables| tables.bytes).sum::<u64>() + in_memory as u64
+    }
+
+    /// Drops all values that were deleted or replaced before the call. Only the thread that merges may call this.
+    pub fn compact(&self) -> Result<(), EngineError> {
+        let (freed, before) = (self.removals.freed_bytes.load(Ordering::Relaxed), self.store_bytes());
+        self.empty_journal()?;
+        for keyspace in KEYSPACES {
+            let bytes = self.trees[keyspace as usize].disk_space();
+            if self.is_closing() {
+                return Ok(());
+            } else if bytes > WHOLE_MERGE_BYTES_MAX || !self.disk_space.has_free(2 * bytes) {
+                self.merge_in_pieces(keyspace)?;
+            } else if bytes > 0 {
+                self.run_merge(keyspace, |tree| {
+                    tree.major_compact(self.limits().table_bytes, DROP_OLD_VERSIONS)
+                })?;
+            }
+        }
+        self.removals.freed_bytes.fetch_sub(freed, Ordering::Relaxed);
+        tracing::info!(before, now = self.store_bytes(), "compacted the store");
+        self.prune_removals()
+    }
+
+    /// Drops the removals that hide nothing any more. If the log is damaged, the tables show what it has lost.
+    pub fn prune_removals(&self) -> Result<(), EngineError> {
+        let _pruning = lock(&self.pruning);
+        let lost = match self.removals.is_whole() {
+            true => None,
+            false => Some(self.empty_journal().map(|()| removals_in_tables(&self.trees))?),
+        };
+        // The batches up to this one are in the tables of the following version, and in the journal no more.
+        let retired = self.retired.load(Ordering::SeqCst);
+        let version = self.trees[Keyspace::Records as usize].current_version();
+        let is_needed = |Removal { sequence, key }: &Removal| {
+            let (hash, runs) =
+                (BloomFilter::get_hash(key), version.iter_levels().flat_map(|level| level.iter()));
+            let mut earlier =
+                runs.filter_map(|run| run.get_for_key(key)).map(|table| table.get(key, *sequence, hash));
+            *sequence > retired
+                || earlier.any(|found| !found.is_ok_and(|it| it.is_none_or(|it| it.key.is_tombstone())))
+        };
+        self.removals.rewrite(u64::MAX, |old| old.filter(is_needed).map(Ok).chain(lost.into_iter().flatten()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the second in which a compaction of a store of 1 GB is due. `freed` gives the deleted bytes in each second.
+    fn due_at(freed: impl Fn(u64) -> u64) -> Option<u64> {
+        let (mut schedule, start) = (Schedule::default(), Instant::now());
+        (0..100_000)
+            .find(|second| schedule.is_due(start + Duration::from_secs(*second), freed(*second), 1 << 30))
+    }
+
+    #[test]
+    fn the_more_was_deleted_the_sooner_the_store_is_compacted() {
+        assert_eq!(due_at(|_| 1 << 28), Some(10));
+        assert_eq!(due_at(|second| (1 << 28) + second), Some(60), "deletes go on");
+        assert_eq!(due_at(|_| 1 << 25), Some(24 * 3_600));
+        assert_eq!(due_at(|_| 1 << 20), None);
+    }
+}

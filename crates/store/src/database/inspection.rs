@@ -1,0 +1,118 @@
+//! Shows the size and the health of a running database.
+
+use std::fs;
+use std::path::Path;
+use std::sync::atomic::Ordering;
+
+use lsm_tree::AbstractTree;
+
+use super::tables::{change_tables, check_table, listed_tables};
+use super::{Database, EngineError, KEYSPACES, Keyspace, removals};
+use crate::sync::lock;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskUsage {
+    /// The size of the disk, and the space on it that the store may use.
+    pub disk_bytes: u64,
+    pub free_bytes: u64,
+    /// The store refuses writes with less free space.
+    pub needed_bytes: u64,
+    /// The size of the tables and the journal.
+    pub store_bytes: u64,
+    /// The size of the values that were deleted since the last compaction.
+    pub deleted_bytes: u64,
+    /// The number of flushes whose tables are not merged yet.
+    pub unmerged_flushes: u64,
+    pub merges: u64,
+    /// The numbers of the compactions that have begun and ended last, counted from 1 since the store was opened.
+    pub compaction_begun: u64,
+    pub compaction_ended: u64,
+}
+
+impl Database {
+    /// Asks the file system, but waits for no flush or merge.
+    pub fn usage(&self) -> DiskUsage {
+        let shared = &self.shared;
+        let (compaction_begun, compaction_ended) = shared.compactions();
+        let tables: u64 = shared.view().tables.iter().map(|tables| tables.bytes).sum();
+        DiskUsage {
+            disk_bytes: shared.disk_space.disk_bytes(),
+            free_bytes: shared.disk_space.free_bytes(),
+            needed_bytes: self.free_min() / 2,
+            store_bytes: tables + size_of_files(self.path()),
+            deleted_bytes: shared.removals.freed_bytes.load(Ordering::Relaxed),
+            unmerged_flushes: shared.runs() as u64,
+            merges: shared.tasks.merges.load(Ordering::Relaxed),
+            compaction_begun,
+            compaction_ended,
+        }
+    }
+
+    pub fn store_bytes(&self) -> u64 {
+        self.shared.store_bytes()
+    }
+
+    /// Returns the number of the compaction.
+    pub fn request_compaction(&self) -> u64 {
+        self.shared.request_compaction()
+    }
+
+    /// The thread that writes must not call this.
+    pub fn empty_journal(&self) -> Result<(), EngineError> {
+        self.shared.empty_journal()
+    }
+
+    /// Returns the keyspace and the number of each table, and the size of all.
+    pub fn tables(&self) -> (Vec<(Keyspace, u64)>, u64) {
+        let (mut tables, mut bytes) = (Vec::new(), 0);
+        for keyspace in KEYSPACES {
+            for table in self.shared.trees[keyspace as usize].current_version().iter_tables() {
+                tables.push((keyspace, table.id()));
+                bytes += fs::metadata(&*table.path).map_or(0, |file| file.len());
+            }
+        }
+        (tables, bytes)
+    }
+
+    /// Compares a table with its checksum, unless a merge has replaced it. `goes_on` gets the number of bytes of each step.
+    pub fn check_table(
+        &self,
+        keyspace: Keyspace,
+        number: u64,
+        goes_on: impl FnMut(u64) -> bool,
+    ) -> Result<(), EngineError> {
+        let tree = &self.shared.trees[keyspace as usize];
+        let table = tree.current_version().iter_tables().find(|table| table.id() == number).cloned();
+        table.map_or(Ok(()), |table| check_table(&table, goes_on))
+    }
+
+    /// Writes damaged lists of tables and a damaged log of removals anew, and gives their names to `report`.
+    pub fn restore_small_files(&self, report: impl Fn(&str)) -> Result<(), EngineError> {
+        for (keyspace, tree) in KEYSPACES.into_iter().zip(&self.shared.trees) {
+            // The library holds this lock while it changes the list.
+            let history = tree.get_version_history_lock();
+            let checked = listed_tables(&tree.tree_config().path);
+            drop(history);
+            if checked.is_err_and(|error| error.is_damage()) {
+                report(&format!("engine/{}/current", keyspace.name()));
+                change_tables(tree, |tree| {
+                    tree.register_tables(&[], None, None, &[], super::tables::DROP_OLD_VERSIONS)
+                })?;
+            }
+        }
+        let pruning = lock(&self.shared.pruning);
+        let is_whole = self.shared.removals.is_whole();
+        drop(pruning);
+        if !is_whole {
+            report(&format!("engine/{}", removals::FILE));
+            self.shared.prune_removals()?;
+        }
+        Ok(())
+    }
+}
+
+/// Leaves out the directories.
+fn size_of_files(dir: &Path) -> u64 {
+    let files = fs::read_dir(dir).into_iter().flatten().filter_map(|entry| entry.ok()?.metadata().ok());
+    files.filter(fs::Metadata::is_file).map(|file| file.len()).sum()
+}

@@ -1,0 +1,242 @@
+//! Opens a database, and repairs the files that are damaged. What a repair loses is noted in [`Gaps`] first.
+
+use std::fs;
+use std::path::Path;
+
+use cartwheel_journal::{DamageReport, Journal};
+use lsm_tree::{AbstractTree, Table, Tree};
+
+use super::files::Directory;
+use super::gaps::{ALL_TOKENS, Gaps};
+use super::memory::Generation;
+use super::removals::{self, Header, Removal, Removals};
+use super::snapshot::View;
+use super::tables::{Caches, Tables, check_table, check_tables};
+use super::{
+    Batch, Change, Database, EngineError, KEYSPACES, Keyspace, Snapshot, damaged_tables, salt, try_each,
+};
+use crate::file_system::{remove_directory, sync_directory};
+
+/// This file exists after damage was found. It has a line for each damaged table. If it is empty, all tables are suspect.
+pub const SUSPECT: &str = "suspect";
+/// This file exists from the moment at which a damaged index is dropped until the indexes were built again.
+const REINDEX: &str = "reindex";
+
+/// What the journal holds beyond the tables.
+pub struct Replay {
+    pub recent: Generation,
+    pub journal: Journal<Directory>,
+    pub found: DamageReport,
+    removals: Vec<Removal>,
+}
+
+impl Database {
+    /// The caller must handle the [gaps](Gaps::read), and [`needs_reindex`](Self::needs_reindex).
+    pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
+        let mut opening = Opening::new(path);
+        let trees = try_each(|keyspace| opening.open_tree(keyspace))?;
+        let Replay { recent, mut journal, found, removals: mut recent_removals } =
+            read_journal(path, in_tables(&trees))?;
+        let removals = opening.open_removals(&trees)?;
+        let through = removals.header().through;
+        if found.is_loss() || journal.last_sequence() < through {
+            let (engine, last) = (path.display(), journal.last_sequence());
+            tracing::error!(%engine, %found, last, synced = through.max(last), "the journal is damaged");
+            Gaps::add(path, [ALL_TOKENS])?;
+        }
+        match journal.begin() {
+            // The database can be read, but accepts no writes until there is free space.
+            Err(cartwheel_journal::FileError::NoRoom) => {
+                tracing::error!(path = %path.display(), "no room to begin the journal: nothing can be written");
+            }
+            begun => begun?,
+        }
+        recent_removals.retain(|removal| removal.sequence > through);
+        removals.add(recent_removals);
+        removals.note_synced(journal.last_sequence() - u64::from(!journal.is_durable()));
+        let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
+        database.repairs = opening.repairs;
+        if opening.suspects.is_some() {
+            fs::remove_file(path.join(SUSPECT))?;
+        }
+        Ok((database, found))
+    }
+
+    /// Returns whether a damaged index was replaced by an empty one, which the caller must fill.
+    pub fn needs_reindex(&self) -> bool {
+        self.path().join(REINDEX).exists()
+    }
+
+    /// Call this when the missing indexes will be built even after a crash.
+    pub fn finish_reindex(&self) -> Result<(), EngineError> {
+        Ok(fs::remove_file(self.path().join(REINDEX))?)
+    }
+
+    /// Returns the content of a database if all its files have the right checksums. Nothing is written to its journal.
+    pub fn open_checked(path: &Path) -> Result<Snapshot, EngineError> {
+        let caches = Caches::default();
+        let trees = try_each(|keyspace| caches.open(&path.join(keyspace.name())))?;
+        trees.iter().try_for_each(check_tables)?;
+        let Replay { recent, found, .. } = read_journal(path, in_tables(&trees))?;
+        if found.is_loss() {
+            return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
+        }
+        if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
+            return Err(EngineError::damaged(&path.join(removals::FILE), "it fails its checksum"));
+        }
+        let tables = trees.each_ref().map(|tree| Tables::of(tree).into());
+        Ok(Snapshot::of(&View { generations: vec![recent.into()], tables }, &Default::default()))
+    }
+}
+
+struct Opening<'a> {
+    path: &'a Path,
+    caches: Caches,
+    /// The content of the file [`SUSPECT`].
+    suspects: Option<String>,
+    /// The number of damaged files that were replaced.
+    repairs: u64,
+}
+
+impl<'a> Opening<'a> {
+    fn new(path: &'a Path) -> Self {
+        let file = path.join(SUSPECT);
+        let suspects = file.exists().then(|| fs::read_to_string(file).unwrap_or_default());
+        if suspects.as_deref() == Some("") {
+            tracing::warn!(path = %path.display(), "something could not be read before: all tables are read");
+        }
+        Self { path, caches: Caches::default(), suspects, repairs: 0 }
+    }
+
+    fn open_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
+        let path = self.path.join(keyspace.name());
+        match self.caches.open(&path).and_then(|tree| Ok((self.find_damaged(keyspace, &tree)?, tree))) {
+            Ok((damaged, tree)) if damaged.is_empty() => Ok(tree),
+            Ok((damaged, tree)) if keyspace == Keyspace::Records => {
+                for table in damaged {
+                    self.repairs += 1;
+                    damaged_tables::rewrite(self.path, &path, &table)?;
+                }
+                drop(tree);
+                self.caches.open(&path)
+            }
+            Ok((_, tree)) => {
+                drop(tree);
+                self.replace_tree(keyspace)
+            }
+            Err(error) if error.is_damage() && keyspace != Keyspace::Records => {
+                tracing::error!(%error, "tables cannot be opened");
+                self.replace_tree(keyspace)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn find_damaged(&self, keyspace: Keyspace, tree: &Tree) -> Result<Vec<Table>, EngineError> {
+        let Some(suspects) = &self.suspects else { return Ok(Vec::new()) };
+        let mut damaged = Vec::new();
+        for table in tree.current_version().iter_tables() {
+            let name = keyspace.table_name(table.id());
+            if !suspects.is_empty() && !suspects.lines().any(|line| line == name) {
+                continue;
+            }
+            match check_table(table, |_| true) {
+                Err(error) if error.is_damage() => {
+                    tracing::error!(%error, "a table fails its checksum");
+                    damaged.push(table.clone());
+                }
+                checked => checked?,
+            }
+        }
+        Ok(damaged)
+    }
+
+    /// Begins a keyspace anew that holds no records.
+    fn replace_tree(&mut self, keyspace: Keyspace) -> Result<Tree, EngineError> {
+        tracing::error!(
+            keyspace = keyspace.name(),
+            "an index is damaged; it is built again from the records"
+        );
+        self.repairs += 1;
+        if keyspace == Keyspace::Meta {
+            // The number of commits is lost, by which peers know this store.
+            Gaps::add(self.path, [])?;
+        }
+        fs::File::create(self.path.join(REINDEX))?.sync_all()?;
+        sync_directory(self.path)?;
+        let path = self.path.join(keyspace.name());
+        remove_directory(&path)?;
+        let tree = self.caches.create(&path)?;
+        sync_directory(self.path)?;
+        Ok(tree)
+    }
+
+    /// A log that is damaged, or that an earlier release has not kept, is made anew from the tables. It names no fence then, so
+    /// a repair in this start does not rely on it.
+    fn open_removals(&mut self, trees: &[Tree; KEYSPACES.len()]) -> Result<Removals, EngineError> {
+        let flushed = in_tables(trees).into_iter().max().unwrap_or(0);
+        match Removals::open(self.path) {
+            Some(log) if log.header().through >= flushed => return Ok(log),
+            None if self.path.join(removals::FILE).exists() => {
+                tracing::error!(engine = %self.path.display(), "the log of removals is damaged; it is built again");
+                self.repairs += 1;
+            }
+            _ => {}
+        }
+        let records = trees[Keyspace::Records as usize].current_version();
+        let total = |of: fn(&Table) -> u64| records.iter_tables().map(of).sum::<u64>();
+        let (removed, entries) = (total(Table::tombstone_count), total(|table| table.metadata.item_count));
+        let freed_bytes = total(|table| table.metadata.file_size) / (entries - removed).max(1) * removed;
+        Removals::create(self.path, Header::new(flushed, freed_bytes), removals_in_tables(trees))
+    }
+}
+
+/// Returns the removals that tables still show. It misses those of keys that were written again, and merged since.
+pub fn removals_in_tables(
+    trees: &[Tree; KEYSPACES.len()],
+) -> impl Iterator<Item = Result<Removal, EngineError>> + use<> {
+    let tables = [Keyspace::Records, Keyspace::Tombstones].map(|keyspace| {
+        let version = trees[keyspace as usize].current_version();
+        let tables = version
+            .iter_tables()
+            .filter(|table| keyspace != Keyspace::Records || table.tombstone_count() > 0);
+        Vec::from_iter(tables.map(|table| (keyspace, table.clone())))
+    });
+    let entries = tables.into_iter().flatten().flat_map(|(keyspace, table)| {
+        let entries: Box<dyn Iterator<Item = _>> = match table.scan() {
+            Ok(entries) => Box::new(entries),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        };
+        entries.map(move |entry| {
+            let entry = entry?;
+            let value = (!entry.key.is_tombstone()).then_some(entry.value);
+            Ok(Removal::of(entry.key.seqno, &Change { keyspace, key: entry.key.user_key, value }))
+        })
+    });
+    entries.filter_map(Result::transpose)
+}
+
+/// Returns the last batch in the tables of each keyspace.
+fn in_tables(trees: &[Tree; KEYSPACES.len()]) -> [u64; KEYSPACES.len()] {
+    trees.each_ref().map(|tree| tree.get_highest_persisted_seqno().unwrap_or(0))
+}
+
+/// Reads the journal into memory, except for the changes that the tables already have. It writes nothing.
+pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Replay, EngineError> {
+    let (recent, mut removals, mut unreadable) = (Generation::default(), Vec::new(), None);
+    let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
+        Some(batch) => {
+            removals.extend(batch.removals(sequence));
+            let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
+            recent.write().apply(sequence, batch.into_changes().filter(is_new), None);
+        }
+        None => unreadable = Some(sequence),
+    };
+    let flushed = in_tables.into_iter().max().unwrap_or(0);
+    let (journal, found) = Journal::open(Directory::new(path), flushed, salt()?, take)?;
+    match unreadable {
+        // The checksum of the batch is right, so this is not an ordinary damage of the journal.
+        Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is none"))),
+        None => Ok(Replay { recent, journal, found, removals }),
+    }
+}

@@ -1,0 +1,323 @@
+//! Keeps a second note of each record that was removed, or replaced by a tombstone.
+//!
+//! The earlier versions of such a record stay in older tables and batches until a merge drops them. Only the removal hides
+//! them, so damage could uncover a value whose tombstone all nodes have reaped. The repair finds these values by this log.
+//!
+//! The file begins with a [`Header`]. Each entry has the batch (8 bytes), the length of the key (2), the key, and a crc32c (4).
+//! All numbers are little-endian. Entries are synced before the header counts them, so a file that ends early is damaged.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::iter;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use lsm_tree::Slice;
+
+use super::{Change, EngineError, Keyspace};
+use crate::file_system::{TEMPORARY, parent_of, sync_directory, with_suffix};
+use crate::sync::lock;
+
+pub const FILE: &str = "removals";
+
+const HEADER_BYTES: u64 = 36;
+/// A shorter log is not worth pruning.
+const PRUNED_BYTES_MIN: u64 = 1 << 20;
+
+/// The versions of `key` from batches before `sequence` were deleted, or handed over to other nodes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Removal {
+    pub sequence: u64,
+    pub key: Slice,
+}
+
+impl Removal {
+    pub fn of(sequence: u64, Change { keyspace, key, value }: &Change) -> Option<Self> {
+        let is_removal =
+            matches!((keyspace, value), (Keyspace::Records, None) | (Keyspace::Tombstones, Some(_)));
+        is_removal.then(|| Self { sequence, key: key.clone() })
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let length = u16::try_from(self.key.len()).expect("batches have no longer keys");
+        with_checksum([&self.sequence.to_le_bytes()[..], &length.to_le_bytes(), &self.key].concat())
+    }
+
+    fn read(from: &mut impl Read) -> Option<Self> {
+        let mut bytes = vec![0; 10];
+        from.read_exact(&mut bytes).ok()?;
+        bytes.resize(14 + usize::from(u16::from_le_bytes([bytes[8], bytes[9]])), 0);
+        from.read_exact(&mut bytes[10..]).ok()?;
+        let (sequence, rest) = without_checksum(&bytes)?.split_first_chunk()?;
+        Some(Self { sequence: u64::from_le_bytes(*sequence), key: rest[2..].into() })
+    }
+}
+
+/// The header fits into one sector, so a power cut leaves either the old one or the new one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Header {
+    /// The log covers all batches up to this one. They were synced.
+    pub through: u64,
+    /// The log covers all tombstones that were reaped under this fence, or a lower one.
+    pub fence: u64,
+    /// The bytes that were deleted, and that may still take space.
+    pub freed_bytes: u64,
+    file_bytes: u64,
+}
+
+impl Header {
+    pub fn new(through: u64, freed_bytes: u64) -> Self {
+        Self { through, freed_bytes, ..Self::default() }
+    }
+
+    fn write(&self, file: &File) -> io::Result<()> {
+        let numbers = [self.through, self.fence, self.freed_bytes, self.file_bytes];
+        file.write_all_at(&with_checksum(numbers.map(u64::to_le_bytes).concat()), 0)?;
+        file.sync_data()
+    }
+
+    fn read(from: &mut impl Read) -> Option<Self> {
+        let mut bytes = [0; HEADER_BYTES as usize];
+        from.read_exact(&mut bytes).ok()?;
+        let numbers: [[u8; 8]; 4] = without_checksum(&bytes)?.as_chunks().0.try_into().ok()?;
+        let [through, fence, freed_bytes, file_bytes] = numbers.map(u64::from_le_bytes);
+        Some(Self { through, fence, freed_bytes, file_bytes })
+    }
+}
+
+pub struct Removals {
+    path: PathBuf,
+    /// The header on the disk. It is locked while the file changes.
+    header: Mutex<Header>,
+    /// The removals that are not in the file yet, in the order of their batches.
+    waiting: Mutex<Vec<Removal>>,
+    synced: AtomicU64,
+    pub freed_bytes: AtomicU64,
+    bytes_after_pruning: AtomicU64,
+}
+
+impl Removals {
+    /// Returns `None` if the log in the database `database` is missing or damaged.
+    pub fn open(database: &Path) -> Option<Self> {
+        let path = database.join(FILE);
+        let header = Header::read(&mut File::open(&path).ok()?)?;
+        let log = Self::of(path, header);
+        log.is_whole().then_some(log)
+    }
+
+    /// Replaces the log by one with its readable entries and with `removals`.
+    pub fn create(
+        database: &Path,
+        header: Header,
+        removals: impl Iterator<Item = Result<Removal, EngineError>>,
+    ) -> Result<Self, EngineError> {
+        let path = database.join(FILE);
+        let file = write_temporary(&path, read_entries(&path, u64::MAX).map(Ok).chain(removals))?;
+        Ok(Self::of(path.clone(), install(&path, &file, header)?))
+    }
+
+    fn of(path: PathBuf, header: Header) -> Self {
+        Self {
+            path,
+            header: Mutex::new(header),
+            waiting: Mutex::default(),
+            synced: AtomicU64::new(0),
+            freed_bytes: AtomicU64::new(header.freed_bytes),
+            bytes_after_pruning: AtomicU64::new(0),
+        }
+    }
+
+    pub fn header(&self) -> Header {
+        *lock(&self.header)
+    }
+
+    /// Reads the whole file.
+    pub fn is_whole(&self) -> bool {
+        let header = lock(&self.header);
+        let (file_bytes, found) =
+            (header.file_bytes, File::open(&self.path).map(|mut it| Header::read(&mut it)));
+        let has_header = found.is_ok_and(|found| found == Some(*header));
+        drop(header);
+        let entries = read_entries(&self.path, file_bytes);
+        has_header
+            && entries.map(|removal| removal.key.len() as u64 + 14).sum::<u64>() + HEADER_BYTES == file_bytes
+    }
+
+    /// Returns the entries of the file, up to the first that cannot be read.
+    pub fn entries(&self) -> impl Iterator<Item = Removal> + use<> {
+        read_entries(&self.path, self.header().file_bytes)
+    }
+
+    pub fn add(&self, removals: Vec<Removal>) {
+        if !removals.is_empty() {
+            lock(&self.waiting).extend(removals);
+        }
+    }
+
+    pub fn note_synced(&self, sequence: u64) {
+        self.synced.fetch_max(sequence, Ordering::SeqCst);
+    }
+
+    /// Makes the removals of all synced batches durable. If there are none, the file changes only if it has to name a higher
+    /// `fence`, or to cover the batch `needed`.
+    pub fn secure(&self, needed: u64, fence: u64) -> Result<(), EngineError> {
+        let mut header = lock(&self.header);
+        let synced = self.synced.load(Ordering::SeqCst).max(needed);
+        let due: Vec<Removal> =
+            lock(&self.waiting).iter().take_while(|it| it.sequence <= synced).cloned().collect();
+        if due.is_empty() && needed <= header.through && fence <= header.fence {
+            return Ok(());
+        }
+        let (file, bytes) =
+            (open_for_writing(&self.path)?, Vec::from_iter(due.iter().flat_map(Removal::encode)));
+        if !bytes.is_empty() {
+            file.write_all_at(&bytes, header.file_bytes)?;
+            file.sync_data()?;
+        }
+        let new = Header {
+            through: header.through.max(synced),
+            fence: header.fence.max(fence),
+            freed_bytes: self.freed_bytes.load(Ordering::Relaxed),
+            file_bytes: header.file_bytes + bytes.len() as u64,
+        };
+        new.write(&file)?;
+        *header = new;
+        lock(&self.waiting).drain(..due.len());
+        Ok(())
+    }
+
+    /// Checks whether the log has doubled since it was last pruned.
+    pub fn has_grown(&self) -> bool {
+        self.header().file_bytes
+            > (2 * self.bytes_after_pruning.load(Ordering::Relaxed)).max(PRUNED_BYTES_MIN)
+    }
+
+    /// Writes the file anew. `entries` gets its present entries, and returns those that take their place. No entry or header
+    /// names a later batch than `last` afterwards. Only one thread at a time may call this.
+    pub fn rewrite<I: Iterator<Item = Result<Removal, EngineError>>>(
+        &self,
+        last: u64,
+        entries: impl FnOnce(Box<dyn Iterator<Item = Removal>>) -> I,
+    ) -> Result<(), EngineError> {
+        let old_bytes = self.header().file_bytes;
+        let entries = entries(Box::new(read_entries(&self.path, old_bytes)));
+        let within = |it: Removal| Removal { sequence: it.sequence.min(last.saturating_add(1)), ..it };
+        let mut file = write_temporary(&self.path, entries.map(|entry| entry.map(within)))?;
+        let mut header = lock(&self.header);
+        if header.file_bytes > old_bytes {
+            let mut added = File::open(&self.path)?;
+            added.seek(SeekFrom::Start(old_bytes))?;
+            io::copy(&mut added.take(header.file_bytes - old_bytes), &mut file)?;
+        }
+        let (through, freed_bytes) = (header.through.min(last), self.freed_bytes.load(Ordering::Relaxed));
+        *header = install(&self.path, &file, Header { through, freed_bytes, ..*header })?;
+        self.bytes_after_pruning.store(header.file_bytes, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+/// The file may be gone. Its earlier entries then read as damaged.
+fn open_for_writing(path: &Path) -> io::Result<File> {
+    File::options().write(true).create(true).truncate(false).mode(0o600).open(path)
+}
+
+fn write_temporary(
+    path: &Path,
+    removals: impl Iterator<Item = Result<Removal, EngineError>>,
+) -> Result<File, EngineError> {
+    let file = open_for_writing(&with_suffix(path, TEMPORARY))?;
+    file.set_len(0)?;
+    let mut writer = BufWriter::new(file);
+    writer.write_all(&[0; HEADER_BYTES as usize])?;
+    for removal in removals {
+        writer.write_all(&removal?.encode())?;
+    }
+    Ok(writer.into_inner().map_err(io::IntoInnerError::into_error)?)
+}
+
+/// Gives the temporary `file` its header, and puts it in the place of the log.
+fn install(path: &Path, file: &File, header: Header) -> io::Result<Header> {
+    let header = Header { file_bytes: file.metadata()?.len(), ..header };
+    header.write(file)?;
+    fs::rename(with_suffix(path, TEMPORARY), path)?;
+    sync_directory(parent_of(path))?;
+    Ok(header)
+}
+
+fn read_entries(path: &Path, file_bytes: u64) -> impl Iterator<Item = Removal> + use<> {
+    let entries = File::open(path).and_then(|mut file| {
+        file.seek(SeekFrom::Start(HEADER_BYTES))?;
+        Ok(BufReader::new(file).take(file_bytes.saturating_sub(HEADER_BYTES)))
+    });
+    let mut entries = entries.ok();
+    iter::from_fn(move || Removal::read(entries.as_mut()?)).fuse()
+}
+
+pub fn with_checksum(mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes
+}
+
+/// Returns `None` if `bytes` do not end in their checksum.
+pub fn without_checksum(bytes: &[u8]) -> Option<&[u8]> {
+    let (content, checksum) = bytes.split_last_chunk()?;
+    (!content.is_empty() && crc32c::crc32c(content).to_le_bytes() == *checksum).then_some(content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn removal(sequence: u64) -> Removal {
+        Removal { sequence, key: format!("key {sequence}").as_bytes().into() }
+    }
+
+    fn log_with_two_entries(dir: &Path) -> Removals {
+        let log = Removals::create(dir, Header::default(), iter::empty()).expect("created");
+        log.add((1..=3).map(removal).collect());
+        log.note_synced(2);
+        log.secure(0, 7).expect("written");
+        log
+    }
+
+    #[test]
+    fn only_the_removals_of_synced_batches_reach_the_file() {
+        let dir = tempfile::tempdir().expect("a directory");
+        drop(log_with_two_entries(dir.path()));
+        let log = Removals::open(dir.path()).expect("whole");
+        assert_eq!((log.header().through, log.header().fence), (2, 7));
+        assert_eq!(Vec::from_iter(log.entries()), [removal(1), removal(2)]);
+    }
+
+    #[test]
+    fn every_flipped_bit_and_every_cut_is_noticed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = log_with_two_entries(dir.path()).path;
+        let whole = fs::read(&path).expect("readable");
+        for at in 0..whole.len() {
+            let mut flipped = whole.clone();
+            flipped[at] ^= 1 << (at % 8);
+            for damaged in [&flipped[..], &whole[..at]] {
+                fs::write(&path, damaged).expect("written");
+                assert!(Removals::open(dir.path()).is_none(), "byte {at}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_rewrite_keeps_what_is_added_meanwhile() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let log = log_with_two_entries(dir.path());
+        let without_first = |old: Box<dyn Iterator<Item = Removal>>| {
+            log.secure(3, 0).expect("written");
+            old.skip(1).map(Ok)
+        };
+        log.rewrite(u64::MAX, without_first).expect("written");
+        assert_eq!(
+            Vec::from_iter(Removals::open(dir.path()).expect("whole").entries()),
+            [removal(2), removal(3)]
+        );
+    }
+}

@@ -1,0 +1,62 @@
+//! Brings the records and the indexes of some ranges of keys back in line, after damage has taken changes from them.
+
+use std::collections::BTreeSet;
+
+use cartwheel_core::ring::Token;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::index::decode_index_entry;
+use super::tombstones::{is_reapable, reindex_tombstone};
+use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
+use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
+
+impl Engine {
+    /// Removes the records within `tokens` that were deleted before, and returns their number. Their indexes must be built next.
+    pub fn remove_uncovered(&self, tokens: &[Tokens]) -> Result<usize, EngineError> {
+        let (mut removed, mut writer) = (BTreeSet::new(), BatchWriter::new(&self.db, Batch::default()));
+        for disk_key in self.db.uncovered(tokens) {
+            let disk_key = disk_key?;
+            if removed.insert(xxh3_128(&disk_key)) {
+                writer.add(|batch| batch.remove(Keyspace::Records, disk_key))?;
+            }
+        }
+        writer.finish().map(|()| removed.len())
+    }
+
+    /// Makes the entries of all indexes anew for the keys within `tokens`. It reads all indexes, but only these records.
+    pub fn rebuild_indexes(&self, tokens: &[Tokens]) -> Result<(), EngineError> {
+        let (snapshot, mut writer) = (self.db.snapshot(), BatchWriter::new(&self.db, Batch::default()));
+        writer.add(|batch| batch.remove(Keyspace::Meta, HINT_TOTALS))?;
+        for keyspace in [Keyspace::Hints, Keyspace::Tombstones, Keyspace::Index] {
+            for entry in snapshot.iter(keyspace) {
+                let (entry, _) = entry?;
+                let token = match keyspace {
+                    Keyspace::Hints => entry.get(8..).map(token_of),
+                    Keyspace::Index => decode_index_entry(&entry).map(|(key, _)| key.token().0),
+                    _ => Some(token_of(&entry)),
+                };
+                if token.is_none_or(|token| contains(tokens, token)) {
+                    writer.add(|batch| batch.remove(keyspace, entry))?;
+                }
+            }
+        }
+        let ranges = tokens.iter().map(|range| token_range(Token(*range.start()), Token(*range.end())));
+        for entry in ranges.flat_map(|range| snapshot.range(Keyspace::Records, range)) {
+            let (disk_key, encoded) = entry?;
+            let Some((key, record)) = decode_stored(&disk_key, encoded.clone()) else { continue };
+            writer.add(|batch| {
+                record
+                    .hints
+                    .iter()
+                    .for_each(|home| batch.insert(Keyspace::Hints, hint_key(*home, &disk_key), []));
+                for (entry, value) in self.indexing.entries(&key, Some(&record)) {
+                    batch.insert(Keyspace::Index, entry, value);
+                }
+                if is_reapable(&record) {
+                    reindex_tombstone(batch, disk_key, encoded);
+                }
+            })?;
+        }
+        writer.finish()
+    }
+}

@@ -1,0 +1,116 @@
+//! Merges the records of a directory that was put aside into the store of a stopped node. They keep their vector clocks, so
+//! they replace nothing that is newer. Anti-entropy and handoff then take them to the other homes.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::replica::Update;
+use cartwheel_core::storage::StorageError;
+use cartwheel_core::version::{Policy, Siblings};
+use cartwheel_wire::decode_key;
+use thiserror::Error;
+
+use crate::boot::BootFile;
+use crate::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX, Batch};
+use crate::database::{EngineError, Keyspace, Remains};
+use crate::disk_space::AllowedUpdates;
+use crate::engine;
+use crate::error::OpenError;
+use crate::identity::Identity;
+use crate::open::OpenedStore;
+use crate::record::decode_with_checksum;
+
+/// How a record of the old directory relates to the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Novelty {
+    /// The store has all its versions, or later ones.
+    Known,
+    /// The store has the key, but lacks a version.
+    NewVersion,
+    /// The store has nothing of the key. It was lost, or deleted and reaped, or this node is not its home.
+    NewKey,
+}
+
+#[derive(Debug, Error)]
+pub enum ReadBackError {
+    #[error("{0} has no engine of format 2; name a directory such as data.old-1, or engine.damaged-1")]
+    NoEngine(String),
+    #[error("the disk has too little free space; what was merged so far stays")]
+    NoRoom,
+    #[error("the node's own store cannot be read; start the node, so that it repairs it")]
+    Damaged,
+    #[error(transparent)]
+    Owner(#[from] OpenError),
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+}
+
+impl OpenedStore {
+    /// Reads the data directory or engine `old` without changing it, and merges the records that `takes` accepts. `policy`
+    /// returns that of a key's bucket. The function stops the store, and returns the number of places that could not be read.
+    pub fn read_back(
+        self,
+        old: &Path,
+        policy: impl Fn(&Key) -> Policy,
+        mut takes: impl FnMut(&Key, Novelty) -> bool,
+    ) -> Result<u64, ReadBackError> {
+        let (engine, remains) = (&*self.engine, Remains::open(&self.find_engine(old)?)?);
+        let commit = |batch: Batch| match engine.db.allowed_updates() {
+            _ if !batch.has_changes() => Ok(()),
+            AllowedUpdates::Everything => Ok(batch.commit().and_then(|()| engine.sync())?),
+            _ => Err(ReadBackError::NoRoom),
+        };
+        let (mut batch, mut updates, mut unreadable) = (Batch::new(engine), 0, 0);
+        for entry in remains.records() {
+            let (disk_key, _, encoded) = entry?;
+            let (Ok(key), Ok(record)) =
+                (decode_key(&disk_key), decode_with_checksum(&disk_key, &Bytes::from(encoded)))
+            else {
+                unreadable += 1;
+                continue;
+            };
+            let held = match engine.read(&key) {
+                Err(StorageError::Failed) => return Err(ReadBackError::Damaged),
+                held => held.ok().flatten().unwrap_or_default().siblings,
+            };
+            let (siblings, policy) = (record.siblings, policy(&key));
+            if takes(&key, novelty(&held, &siblings, policy)) {
+                // Unlike a merge, this update also replaces a damaged record.
+                unreadable +=
+                    u64::from(!matches!(batch.apply(&key, &Update::Salvage { siblings, policy }), Ok(Ok(_))));
+                updates += 1;
+            }
+            if updates >= BATCH_UPDATES_MAX || batch.record_bytes() >= BATCH_BYTES_MAX as u64 {
+                commit(std::mem::replace(&mut batch, Batch::new(engine)))?;
+                updates = 0;
+            }
+        }
+        commit(batch)?;
+        BootFile { is_stopped: true, commits: engine.commits(), ..self.boot }
+            .write(engine.data_directory())?;
+        Ok(unreadable + remains.gaps())
+    }
+
+    /// Refuses the data of another cluster.
+    fn find_engine(&self, old: &Path) -> Result<std::path::PathBuf, ReadBackError> {
+        let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
+        let found = [engine::directory(old), old.to_owned()].into_iter().find(has_records);
+        let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
+        if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
+            let (own, _) = self.engine.identity()?;
+            own.check_owner(&Identity { node: own.node.clone(), ..owner }, old)?;
+        }
+        Ok(path)
+    }
+}
+
+fn novelty(held: &Siblings, old: &Siblings, policy: Policy) -> Novelty {
+    if held.is_empty() && old.is_found() {
+        Novelty::NewKey
+    } else if held.merge(old, policy).digest() == held.digest() {
+        Novelty::Known
+    } else {
+        Novelty::NewVersion
+    }
+}

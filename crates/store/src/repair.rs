@@ -1,0 +1,95 @@
+//! Repairs a store that has lost data, as far as it can do that alone. The store then has a new id, and tells the core where it
+//! lacks records. Each step can be repeated after a crash.
+
+use cartwheel_core::id::StoreId;
+use cartwheel_core::membership::Cluster;
+
+use crate::boot::BootFile;
+use crate::database::{ALL_TOKENS, Gaps};
+use crate::engine::Engine;
+use crate::error::OpenError;
+use crate::identity::Identity;
+
+/// What the files beside the engine say. A file that is missing or damaged says nothing.
+pub struct Witnesses<'a> {
+    pub store: Option<StoreId>,
+    pub boot: Option<BootFile>,
+    pub cluster: Option<&'a Cluster>,
+}
+
+/// Checks that the engine belongs to `identity` and is complete, and repairs it otherwise. It returns the id of the store.
+pub fn check_and_repair(
+    engine: &Engine,
+    identity: &Identity,
+    witnesses: &Witnesses,
+) -> Result<StoreId, OpenError> {
+    let (dir, failed) = (engine.data_directory(), || OpenError::engine(engine.path()));
+    let owner = engine.identity();
+    if let Ok((owner, _)) = &owner {
+        identity.check_owner(owner, engine.path())?;
+    }
+    let gaps = match Gaps::read(engine.path()).filter(|gaps| !gaps.is_repaired) {
+        // Without the boot file, nothing shows whether the engine has lost more than it knows.
+        Some(gaps) if witnesses.boot.is_some() => gaps,
+        Some(_) => Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?,
+        None => {
+            let (_, store) = owner?;
+            let Some((loss, is_unsafe)) = find_loss(engine, store, witnesses) else {
+                if witnesses.store.is_none() {
+                    engine.count_damage(1);
+                    identity.write(dir, store)?;
+                }
+                return Ok(store);
+            };
+            tracing::error!(dir = %dir.display(), loss, "the data directory is damaged");
+            let gaps = Gaps::add(engine.path(), [ALL_TOKENS]).map_err(failed())?;
+            Gaps { may_hold_reaped: gaps.may_hold_reaped || is_unsafe, ..gaps }
+        }
+    };
+    let is_covered = witnesses.cluster.is_some_and(|cluster| engine.db.removals_cover(cluster.fence));
+    let gaps = Gaps { may_hold_reaped: gaps.may_hold_reaped || !is_covered, ..gaps };
+    gaps.write(engine.path()).map_err(failed())?;
+    let store = StoreId(getrandom::u64()?);
+    engine.set_owner(identity, store)?;
+    let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
+    engine.rebuild_indexes(&gaps.tokens).map_err(failed())?;
+    engine.db.acknowledge_losses().map_err(failed())?;
+    identity.write(dir, store)?;
+    let number = witnesses.boot.map_or(0, |boot| boot.number);
+    BootFile { store, number, continuous_since: number, is_stopped: false, commits: 0 }.write(dir)?;
+    Gaps { is_repaired: true, ..gaps.clone() }.write(engine.path()).map_err(failed())?;
+    if witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0 {
+        // The first start has crashed, and there was nothing to lose.
+        return Gaps::remove(engine.path()).map(|()| store).map_err(OpenError::io("remove", engine.path()));
+    }
+    engine.count_damage(u64::from(engine.db.repairs == 0));
+    let share: f64 =
+        gaps.tokens.iter().map(|range| (range.end() - range.start()) as f64 / u64::MAX as f64).sum();
+    tracing::warn!(
+        dir = %dir.display(),
+        store = store.0,
+        percent_of_keys = format!("{:.2}", 100.0 * share.min(1.0)),
+        uncovered,
+        "the data directory lost data; it goes on as a new store, and compares the keys concerned with the other homes"
+    );
+    Ok(store)
+}
+
+/// Returns why the directory is not in the state in which `store` left it, and whether reaped values may lie in it whatever
+/// its log of removals says.
+fn find_loss(engine: &Engine, store: StoreId, witnesses: &Witnesses) -> Option<(&'static str, bool)> {
+    match witnesses.boot {
+        _ if witnesses.store.is_some_and(|named| named != store) => {
+            Some(("its engine data is another store's", true))
+        }
+        None => Some(("its boot file is gone or unusable", false)),
+        Some(boot) if boot.store != store => Some(("its boot file is another store's", true)),
+        Some(boot) if engine.commits() < boot.commits => {
+            Some(("its engine lost commits that were durable", false))
+        }
+        Some(_) => {
+            let is_open = witnesses.cluster.is_some_and(|cluster| engine.is_repair_open(store, cluster));
+            (is_open && Gaps::read(engine.path()).is_none()).then_some(("its list of gaps is gone", true))
+        }
+    }
+}
