@@ -61,24 +61,14 @@ impl ClientApi {
 
 impl DiskReport {
     fn of((usage, scrub): (DiskUsage, ScrubProgress), damaged_files: u64) -> Self {
-        let DiskUsage {
-            disk_bytes,
-            free_bytes,
-            needed_bytes,
-            store_bytes,
-            deleted_bytes,
-            unmerged_flushes,
-            merges,
-            ..
-        } = usage;
         Self {
-            disk_bytes,
-            free_bytes,
-            needed_bytes,
-            store_bytes,
-            deleted_bytes,
-            unmerged_flushes,
-            merges,
+            disk_bytes: usage.disk_bytes,
+            free_bytes: usage.free_bytes,
+            needed_bytes: usage.needed_bytes,
+            store_bytes: usage.store_bytes,
+            deleted_bytes: usage.deleted_bytes,
+            unmerged_flushes: usage.unmerged_flushes,
+            merges: usage.merges,
             damaged_files,
             scrubs: Rounds { begun: scrub.begun, ended: scrub.ended },
             scrub_bytes_read: scrub.bytes_read,

@@ -10,7 +10,7 @@ use crate::engine::Engine;
 use crate::error::OpenError;
 use crate::identity::Identity;
 
-/// What the files beside the engine say. A file that is missing or damaged says nothing.
+/// The repair compares the engine with these files beside it. A field is `None` if its file is missing or damaged.
 pub struct Witnesses<'a> {
     pub store: Option<StoreId>,
     pub boot: Option<BootFile>,

@@ -82,7 +82,7 @@ impl Schedule {
         gone.into_iter().for_each(|fetch| self.finish_partition_if_fetched(cx, fetch.partition));
     }
 
-    /// Schedules exchanges that fetch those of `lost` from the other homes of which this node is a home.
+    /// Schedules exchanges that fetch the `lost` partitions from the other homes, if this node is a home of them.
     pub fn recover(&mut self, cx: &mut Cx, lost: Vec<Partition>) {
         let partitions = cx.env.cluster.ring.partitions();
         cx.env.recovering.extend(lost.into_iter().filter(|partition| partition.0 < partitions));

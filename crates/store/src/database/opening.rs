@@ -22,7 +22,7 @@ pub const SUSPECT: &str = "suspect";
 /// This file exists from the moment at which a damaged index is dropped until the indexes were built again.
 const REINDEX: &str = "reindex";
 
-/// What the journal holds beyond the tables.
+/// A replay of the journal gives the writes that the tables do not have yet.
 pub struct Replay {
     pub recent: Generation,
     pub journal: Journal<Directory>,

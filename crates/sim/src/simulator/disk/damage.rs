@@ -26,7 +26,7 @@ pub struct Removals {
     pub uncovered: BTreeSet<Key>,
 }
 
-/// What the store reports to its node at each start, until that has saved it.
+/// The store reports these gaps to its node at each start, until the node has saved that it must fetch them.
 #[derive(Clone, Debug, Default)]
 pub struct Gaps {
     pub partitions: BTreeSet<Partition>,
