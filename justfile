@@ -44,7 +44,7 @@ bench-growth:
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, and the swarm's digests as wasm32.
+# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, digests as wasm32, and the papers.
 ci-full:
     .ci/run
     ci/fuzz.sh
@@ -54,6 +54,7 @@ ci-full:
     CARTWHEEL_DAMAGE_TRIALS=0..100 cargo test --workspace --locked --test real damage_trials
     CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
     ci/wasm.sh
+    cargo run --release --locked -- paper all
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:
@@ -62,6 +63,10 @@ museum:
 # Write the new digests of 500 swarm seeds, after a change that changes them.
 digests:
     cargo run --release -- fuzz --seeds 0..500 --digests > ci/digests.txt
+
+# Draw the figures of the docs again.
+figures:
+    ci/figures.sh
 
 # Find changes of the core that no test detects: `just mutants`, `just mutants claim`, `just mutants again`.
 mutants *options:

@@ -19,14 +19,16 @@ fi
 # These commands are not run, because
 # - other steps of CI run the tests, the scripts in ci/, and what `just` calls;
 # - handoff_storm takes half a minute, and replaces a figure of the docs;
+# - `paper all` takes minutes, and is part of `just ci-full`;
 # - `riak` is another product.
-skipped='^ *(cargo test|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|riak)\b'
+skipped='^ *(cargo test|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
 
 # These parts are replaced: directories of the machine, long runs, downloads, and hosts that do not exist.
 replaced='
 s#/(tmp|etc|usr/local)/#$here/\1/#g
 s/--seeds (0\.\.)?[0-9]+/--seeds 1/
 s/--duration 1m//
+s/cartwheel paper pbs/& --trials 10000/
 s/cartwheel real/& --duration 3s/
 s/cartwheel bench/& --duration 1s --warmup 100ms --records 100/
 s/.*--until 0\.74s/sleep 2; &/
@@ -61,6 +63,7 @@ cargo() {
     "run -p cartwheel-client --example shopping-cart"*)
       sleep 1 # Cargo would take about as long, and the nodes learn of a new bucket type meanwhile.
       "$target/debug/examples/shopping-cart" "${@:7}" ;;
+    *"--example read_policy") "$target/debug/examples/read_policy" ;;
     *) command cargo "$@" ;;
   esac
 }

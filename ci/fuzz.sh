@@ -19,7 +19,7 @@ else
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
   "$cartwheel" fuzz --seeds "$seeds"
   "$cartwheel" fuzz --data-types --seeds "$seeds"
-  for file in sim-scenarios/{.,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
+  for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
     "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
   done
   for file in sim-scenarios/datatypes/*.toml; do

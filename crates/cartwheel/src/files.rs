@@ -52,6 +52,22 @@ pub fn write(path: &Path, text: &str) -> Result<(), String> {
     written.map_err(|error| cannot_write(path, &error))
 }
 
+/// Reports a path that will not work for a plot, before the work begins.
+pub fn check_plot(path: &Path) -> Result<(), String> {
+    if !path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("svg")) {
+        return Err(format!("--plot {}: the file extension is unknown; allowed: .svg", path.display()));
+    }
+    let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path));
+    let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };
+    writable.map_err(|error| cannot_write(path, &error))
+}
+
+pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<(), String> {
+    write(path, &figure.to_string())?;
+    crate::output::print_progress(&format!("plot          {}", path.display()));
+    Ok(())
+}
+
 fn replace(path: &Path, text: &str) -> io::Result<()> {
     let mut file = temporary_for(path)?;
     file.write_all(text.as_bytes())?;

@@ -4,13 +4,16 @@ mod bench;
 mod cert;
 mod cluster;
 mod config;
+mod data_file;
 mod dev;
 mod files;
 mod flight;
 mod fuzz;
 mod manual;
 mod museum;
+mod operations;
 mod output;
+mod paper;
 mod read_back;
 mod real;
 mod record;
@@ -99,6 +102,8 @@ enum Command {
     Museum(museum::Args),
     /// Run a scenario with many settings and seeds, and write a table with one row for each run.
     Sweep(sweep::Args),
+    /// Reproduce published results, and print them beside ours.
+    Paper(paper::Args),
     /// Reduce a failing seed to the smallest scenario file that fails in the same way.
     Shrink(shrink::Args),
     /// Print a script that lets a shell complete commands and options.
@@ -134,6 +139,7 @@ fn main() -> ExitCode {
         Command::Fuzz(args) => fuzz::run(&args),
         Command::Museum(args) => museum::run(&args),
         Command::Sweep(args) => sweep::run(&args),
+        Command::Paper(args) => paper::run(&args),
         Command::Shrink(args) => shrink::run(&args),
         Command::Completions { shell } => manual::completions(shell),
         Command::Man { dir } => manual::man(dir.as_deref()),

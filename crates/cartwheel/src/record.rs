@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
 
-use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER};
+use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER, TraceWriter};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::files::cannot_write;
@@ -39,16 +39,43 @@ impl TraceArgs {
     }
 }
 
-impl Trace<'_> {
+impl<'a> Trace<'a> {
     pub fn write(&self, recording: &Recording) -> Result<(), String> {
-        write_file(self.path, |out| recording.write(self.format, out))?;
-        let hint = match self.format {
+        let mut file = self.create()?;
+        file.write(recording)?;
+        file.finish()
+    }
+
+    pub fn create(self) -> Result<TraceFile<'a>, String> {
+        let file = File::create(self.path).map_err(|error| cannot_write(self.path, &error))?;
+        Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), out: BufWriter::new(file) })
+    }
+}
+
+/// The file gets the parts of a recording as they come.
+pub struct TraceFile<'a> {
+    trace: Trace<'a>,
+    writer: TraceWriter,
+    out: BufWriter<File>,
+}
+
+impl TraceFile<'_> {
+    pub fn write(&mut self, part: &Recording) -> Result<(), String> {
+        self.writer.write(part, &mut self.out).map_err(|error| cannot_write(self.trace.path, &error))
+    }
+
+    pub fn finish(mut self) -> Result<(), String> {
+        let Trace { path, format } = self.trace;
+        self.writer
+            .finish(&mut self.out)
+            .and_then(|()| self.out.flush())
+            .map_err(|error| cannot_write(path, &error))?;
+        let hint = match format {
             Format::JsonLines => String::new(),
             Format::Chrome => "; open it at ui.perfetto.dev".to_owned(),
             Format::Shiviz => format!("; ShiViz parses it with {SHIVIZ_PARSER}"),
         };
-        let (steps, path) = (recording.steps(), self.path.display());
-        print_progress(&format!("trace         {steps} steps in {path}{hint}"));
+        print_progress(&format!("trace         {} steps in {}{hint}", self.writer.steps(), path.display()));
         Ok(())
     }
 }

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::report::page;
-use cartwheel_sim::{Report, Scenario, swarm};
+use cartwheel_sim::trace::Recording;
+use cartwheel_sim::{Observers, OperationRow, Report, Scenario, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::output::{CommandResult, print_progress, print_report, print_success, progress_bar};
-use crate::record::{TraceArgs, write_file};
-use crate::scenario;
+use crate::record::{Trace, TraceArgs, write_file};
+use crate::{operations, scenario};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
@@ -65,6 +66,9 @@ pub struct OutputArgs {
     /// Write an HTML report with all messages between nodes, the requests of the clients, and explanations of the verdicts.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
+    /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
+    #[arg(long, value_name = "FILE")]
+    operations: Option<PathBuf>,
     #[command(flatten)]
     trace: TraceArgs,
 }
@@ -93,32 +97,61 @@ pub fn swarm_scenario(seed: u64, data_types: bool) -> Scenario {
 }
 
 fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandResult {
-    let report = run_and_write(&Scenario { flaw: output.flaw, ..scenario }, seed, output)?;
+    let scenario = Scenario { flaw: output.flaw, ..scenario };
+    let report = with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
     print_report(&report, output.json);
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
 }
 
-fn run_and_write(scenario: &Scenario, seed: u64, output: &OutputArgs) -> Result<Report, String> {
+/// After an error, a file gets nothing more. The run goes on, because nothing can stop it.
+fn run_and_write(
+    scenario: &Scenario,
+    seed: u64,
+    output: &OutputArgs,
+    now_ns: &AtomicU64,
+) -> Result<Report, String> {
     let trace = output.trace.requested()?;
-    if trace.is_none() && output.report.is_none() {
-        return Ok(run_with_progress(scenario, seed));
-    }
-    let (report, recording) = cartwheel_sim::run_recorded(scenario, seed);
-    if let Some(trace) = trace {
-        trace.write(&recording)?;
+    let mut table =
+        output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
+    let (mut trace, mut last_part) = (trace.map(Trace::create).transpose()?, Recording::default());
+    let (has_table, has_trace, mut table_written, mut trace_written) =
+        (table.is_some(), trace.is_some(), Ok(()), Ok(()));
+    let mut on_operation = |row: &OperationRow<'_>| {
+        if let (Some(table), Ok(())) = (&mut table, &table_written) {
+            table_written = table.push(operations::cells(row));
+        }
+    };
+    let mut on_recording = |part: Recording| {
+        if let (Some(trace), Ok(())) = (&mut trace, &trace_written) {
+            trace_written = trace.write(&part);
+        }
+        last_part = part;
+    };
+    let mut observers = Observers::default();
+    observers.now_ns = Some(now_ns);
+    observers.wants_whole_recording = output.report.is_some();
+    observers.on_operation = has_table.then_some(&mut on_operation);
+    observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
+    let report = cartwheel_sim::run_observed(scenario, seed, observers);
+    table_written.and(trace_written)?;
+    trace.map_or(Ok(()), |trace| trace.finish())?;
+    if let Some((table, path)) = table.zip(output.operations.as_ref()) {
+        let rows = table.rows;
+        table.finish(true)?;
+        print_progress(&format!("operations    {rows} rows in {}", path.display()));
     }
     if let Some(path) = &output.report {
-        write_file(path, |out| page::write(scenario, &report, &recording, out))?;
+        write_file(path, |out| page::write(scenario, &report, &last_part, out))?;
         print_progress(&format!("report        {}", path.display()));
     }
     Ok(report)
 }
 
-/// The progress bar appears only if the run takes longer than [`PROGRESS_DELAY`].
-fn run_with_progress(scenario: &Scenario, seed: u64) -> Report {
+/// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
+fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {
-        let running = scope.spawn(|| cartwheel_sim::run_watched(scenario, seed, &now_ns));
+        let running = scope.spawn(|| run(&now_ns));
         let duration_ms = scenario.duration.ns() / 1_000_000;
         let bar = progress_bar(Some(duration_ms), "{bar:40} {msg} simulated, {elapsed} of {duration}");
         let began = Instant::now();

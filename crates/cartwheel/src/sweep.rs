@@ -1,12 +1,10 @@
 //! `cartwheel sweep` runs a scenario with many settings and seeds, and writes one table row for each run.
 
-mod csv_file;
-mod file;
-mod frame;
+mod comparison;
 mod measure;
 mod merge;
-mod parquet_file;
 mod plan;
+mod statistics;
 mod summary;
 mod vary;
 
@@ -17,11 +15,12 @@ use std::sync::Mutex;
 
 use cartwheel_sim::fuzz::Shard;
 
-use self::frame::{Cell, Frame};
+use self::comparison::ComparisonArgs;
 use self::plan::Plan;
 use self::vary::VariedSetting;
-use crate::fuzz;
+use crate::data_file::frame::{Cell, Frame};
 use crate::output::{CommandResult, print_line, progress_bar};
+use crate::{data_file, fuzz};
 
 #[derive(clap::Args)]
 #[command(
@@ -69,11 +68,13 @@ struct SweepArgs {
     /// Print only the rows as JSON, one per line.
     #[arg(long, conflicts_with = "output")]
     json: bool,
+    #[command(flatten)]
+    comparison: ComparisonArgs,
 }
 
 pub fn run(args: &Args) -> CommandResult {
     match &args.command {
-        Some(Command::Merge(merge)) => print_merged(&merge::run(merge)?),
+        Some(Command::Merge(merge)) => print_merged(&merge::run(merge)?, &merge.comparison)?,
         None => sweep(&args.sweep)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -81,24 +82,27 @@ pub fn run(args: &Args) -> CommandResult {
 
 fn sweep(args: &SweepArgs) -> Result<(), String> {
     if let Some(output) = &args.output {
-        file::check(output, args.force)?;
+        data_file::check(output, args.force)?;
     }
     let scenario = args.scenario.as_deref().ok_or("a scenario is missing")?;
     let plan = Plan::new(scenario, &args.vary, args.seeds.clone())?;
+    let lines = args.vary.split_first().map(|(_, others)| others.iter().map(|it| it.values.len()).product());
+    args.comparison.check(&plan.columns, lines)?;
+    let title = scenario.file_stem().unwrap_or_default().to_string_lossy();
     let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
     if args.json {
         (0..frame.rows.len()).for_each(|index| print_line(&frame.json(index)));
-        return Ok(());
+        return args.comparison.draw(&frame, &title);
     }
     if let Some(output) = &args.output {
-        file::write(&frame, output, args.force)?;
+        data_file::write(&frame, output, args.force)?;
     }
-    print_summary(&frame);
+    print_summary(&frame, &args.comparison)?;
     if let Some(output) = &args.output {
         let (rows, columns) = (frame.rows.len(), frame.columns.len());
         print_line(&format!("wrote         {rows} rows of {columns} columns to {}", output.display()));
     }
-    Ok(())
+    args.comparison.draw(&frame, &title)
 }
 
 /// Returns one row for each run. The rows are ordered by run number, independent of the threads.
@@ -121,19 +125,21 @@ fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
-fn print_summary(frame: &Frame) {
+fn print_summary(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
     if let Some(table) = summary::summary(frame) {
         print_line(&table);
     }
     summary::missed_faults(frame).iter().for_each(print_line);
+    comparison.print(frame)
 }
 
-fn print_merged(frame: &Frame) {
-    print_summary(frame);
+fn print_merged(frame: &Frame, comparison: &ComparisonArgs) -> Result<(), String> {
+    print_summary(frame, comparison)?;
     let missing = match merge::missing(frame) {
         Some(0) => "; the sweep is complete".to_owned(),
         Some(missing) => format!("; {missing} runs of the sweep are missing"),
         None => String::new(),
     };
     print_line(&format!("merged        {} rows{missing}", frame.rows.len()));
+    comparison.draw(frame, "cartwheel sweep")
 }

@@ -31,7 +31,9 @@ impl fmt::Display for Table {
             |column: usize| self.rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
         let is_number = |column: usize| {
             let mut cells = self.rows[1..].iter().map(|row| row[column].chars().next());
-            !self.is_empty() && cells.all(|first| first.is_none_or(|first| first.is_ascii_digit()))
+            !self.is_empty()
+                && cells
+                    .all(|first| first.is_none_or(|first| first.is_ascii_digit() || "+-±".contains(first)))
         };
         let columns_format: Vec<(usize, bool)> =
             (0..self.rows[0].len()).map(|column| (width(column), is_number(column))).collect();

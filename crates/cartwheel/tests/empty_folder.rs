@@ -88,3 +88,36 @@ fn completions_and_manual_pages_know_all_commands() {
     run_successfully(here, &["man", "--dir", "."]);
     assert!(std::fs::read_to_string(here.join("cartwheel-sim-run.1")).unwrap().contains("\\-\\-seed"));
 }
+
+#[test]
+fn papers_print_the_json_that_scripts_read() {
+    let directory = tempfile::tempdir().unwrap();
+    let json = |args: &str| -> serde_json::Value {
+        let text = run_successfully(directory.path(), &args.split(' ').collect::<Vec<_>>());
+        serde_json::from_str(&text).unwrap()
+    };
+    let is_near =
+        |value: &serde_json::Value, to: f64| value.as_f64().is_some_and(|it| (it - to).abs() < 0.03);
+    let fig8 = json("paper fig8 --nodes 30 -n 3 --tokens 2 --partitions 1000 --json --plot fig8.svg");
+    assert!(fig8["rows"][0]["strategy"] == 1 && is_near(&fig8["rows"][0]["efficiency"], 0.53), "{fig8}");
+    assert!(directory.path().join("fig8.svg").is_file());
+    let pbs = json("paper pbs -n 3 -r 1 -w 1 --w-exp 0.1 --ars-exp 1 --trials 5000 --json");
+    assert!(is_near(&pbs["p_consistent"]["0"], 0.42) && pbs["t999_ms"].is_f64(), "{pbs}");
+}
+
+#[test]
+fn operations_are_written_as_csv_and_as_parquet() {
+    let directory = tempfile::tempdir().unwrap();
+    let write = |file: &str| {
+        let args = ["sim", "run", "tie-by-arrival", "--json", "--operations", file];
+        let report: serde_json::Value =
+            serde_json::from_str(&run_successfully(directory.path(), &args)).unwrap();
+        let requests = ["gets", "puts"].map(|kind| report[kind]["attempted"].as_u64().unwrap());
+        (requests.iter().sum::<u64>(), std::fs::read(directory.path().join(file)).unwrap())
+    };
+    let (requests, csv) = write("rows.csv");
+    let csv = String::from_utf8(csv).unwrap();
+    assert!(csv.starts_with("client,zone,node,key,kind,start_us,end_us,"), "{csv}");
+    assert!(requests > 0 && csv.lines().count() as u64 == requests + 1, "{csv}");
+    assert!(write("rows.parquet").1.ends_with(b"PAR1"));
+}

@@ -65,6 +65,11 @@ impl History {
         assert!(before.is_none(), "{id} was recorded twice");
     }
 
+    /// Removes the writes for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&Operation) -> bool) {
+        self.writes.retain(|_, write| keep(write));
+    }
+
     /// Returns `None` if the write has not finished.
     pub fn write(&self, id: WriteId) -> Option<&Operation> {
         self.writes.get(&id)

@@ -11,6 +11,7 @@ use crate::cx::first_mint;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, StoreId};
 use crate::membership::{Cluster, Contact, EffectiveProps, HLL_PRECISION_DEFAULT, Share};
+use crate::read_policy::ReadPolicy;
 use crate::replica::HintTotal;
 use crate::ring::Ring;
 use crate::version::Policy;
@@ -38,6 +39,8 @@ pub struct Config {
     pub w: Quorum,
     /// The policy for concurrent versions, if the bucket does not set one.
     pub policy: Policy,
+    /// The choice of the homes that a get asks first.
+    pub read_policy: ReadPolicy,
     /// The time limit of a client request that does not set one.
     pub request_timeout: Duration,
     /// The time after which another node replaces a replica that does not reply.
@@ -127,6 +130,7 @@ impl Config {
             r: Quorum::Majority,
             w: Quorum::Majority,
             policy: Policy::KeepSiblings,
+            read_policy: ReadPolicy::AllAtOnce,
             request_timeout: Duration::from_secs(5),
             replica_timeout: Duration::from_millis(250),
             forward_timeout: Duration::from_millis(250),

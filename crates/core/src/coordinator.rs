@@ -8,6 +8,7 @@ mod listings;
 mod offers;
 mod put;
 pub mod quorum;
+mod read_plans;
 mod recent_puts;
 mod remote_puts;
 mod request_memory;

@@ -30,6 +30,8 @@ pub(crate) enum Timer {
     GetState(OpId),
     /// The time limit of a put that another node has offered under this ticket.
     Offer(OpId),
+    /// The read policy lets a get ask further homes.
+    Hedge(OpId),
 }
 
 const FEW_MAX: usize = 16;

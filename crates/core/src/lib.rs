@@ -52,6 +52,8 @@ mod node;
 mod order;
 mod peer_requests;
 mod pending_storage;
+#[warn(missing_docs)]
+pub mod read_policy;
 pub mod replica;
 pub mod ring;
 pub mod storage;
@@ -70,3 +72,4 @@ pub use coordinator::quorum::Needs;
 pub use former_names::{Healing, Invalid, Unfit};
 pub use key::Key;
 pub use node::{Node, Status};
+pub use peer_requests::Purpose;

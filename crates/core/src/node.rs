@@ -168,6 +168,11 @@ impl<'a> Status<'a> {
         self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
     }
 
+    /// Returns why this node has just sent a read or a write with the number `op` to a replica.
+    pub fn purpose_of(&self, op: crate::id::OpId) -> crate::Purpose {
+        self.node.env.peer_requests.purpose(op)
+    }
+
     /// Returns whether this node accepts client requests. For that, it must take part and be an active member.
     pub fn serves(&self) -> bool {
         self.node.machines.gossip.serves(&self.node.env)

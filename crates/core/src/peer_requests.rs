@@ -18,6 +18,20 @@ pub(crate) enum Requester {
     Rescue,
 }
 
+/// The reason for which a node reads from or writes to a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Purpose {
+    Get,
+    Put,
+    ReadRepair,
+    HintDelivery,
+    /// The node compares or fetches a partition, or mends a damaged record.
+    AntiEntropy,
+    /// The node gives records to their homes.
+    Handoff,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct PeerRequests(BTreeMap<OpId, Requester>);
 
@@ -35,6 +49,18 @@ impl PeerRequests {
             self.end(op);
         }
         Some(requester)
+    }
+
+    /// Only a read repair writes without waiting for the reply.
+    pub fn purpose(&self, op: OpId) -> Purpose {
+        match self.0.get(&op) {
+            Some(Requester::Gets) => Purpose::Get,
+            Some(Requester::Puts | Requester::Forwards) => Purpose::Put,
+            Some(Requester::Hints(_)) => Purpose::HintDelivery,
+            Some(Requester::Exchanges | Requester::Rebuilder) => Purpose::AntiEntropy,
+            Some(Requester::Handoff | Requester::Rescue) => Purpose::Handoff,
+            None => Purpose::ReadRepair,
+        }
     }
 
     pub fn end(&mut self, op: OpId) {

@@ -32,9 +32,9 @@ mod workload;
 
 use bench::Bench;
 
+pub use cartwheel_plot::Figure;
 pub use comparison::{Comparison, Ratio};
 pub use error::Error;
-pub use figure::Figure;
 pub use keys::Popularity;
 pub use plan::Plan;
 pub use report::{KindReport, Latency, LoadReport, Report, ServerReport};
@@ -48,7 +48,7 @@ pub use workload::{Kind, Workload};
 pub fn run(target: &Target, plan: &Plan, watch: EventHandler<'_>) -> Result<(Report, Figure), Error> {
     let bench = Bench::prepare(target, plan, run_id()?, watch)?;
     let burst = bench.burst("run", 1, watch)?;
-    let figure = Figure::new(&[("", &burst.tally)]);
+    let figure = figure::draw(&[("", &burst.tally)]);
     Ok((Report::new(&bench, &burst), figure))
 }
 
@@ -72,7 +72,7 @@ pub fn compare(
         }
     }
     let (comparison, [a, b]) = Comparison::new(&benches, &bursts);
-    Ok((comparison, Figure::new(&[("A", &a.tally), ("B", &b.tally)])))
+    Ok((comparison, figure::draw(&[("A", &a.tally), ("B", &b.tally)])))
 }
 
 /// Distinguishes this run from others that write to the same cluster.

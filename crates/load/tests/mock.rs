@@ -207,7 +207,7 @@ fn compared_clusters_get_the_same_number_of_bursts() {
     assert_ne!(comparison.a.bucket, comparison.b.bucket, "the targets can be the same cluster");
     assert_eq!(mocks.map(|mock| mock.request_count(code::GET_REQ)), [300, 300]);
     assert!(comparison.ratios.iter().any(|ratio| ratio.of == "operations/s" && ratio.median > 0.0));
-    assert!(figure.to_string().contains(">B</text>"));
+    assert!(figure.to_string().contains(">\nB\n</text>"));
 }
 
 #[test]

@@ -16,6 +16,7 @@ use std::time::Duration;
 use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
+use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::ring::{Claimant, Ring};
 use cartwheel_core::version::Policy;
 use cartwheel_toml::{Mistake, find_line};
@@ -28,6 +29,14 @@ use crate::planted_bugs::PlantedBug;
 
 pub use quorum::QuorumSetting;
 pub use tls::{ClientTls, PeerTls, is_provable};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReadPolicySetting {
+    #[default]
+    AllAtOnce,
+    Hedged,
+}
 
 /// `docs/operate/configuration.md` describes each setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +60,8 @@ pub struct ConfigFile {
     pub r: QuorumSetting,
     #[serde(default)]
     pub w: QuorumSetting,
+    pub read_policy: Option<ReadPolicySetting>,
+    pub hedge_after_ms: Option<u64>,
     pub request_timeout_ms: Option<u64>,
     pub replica_timeout_ms: Option<u64>,
     pub forward_timeout_ms: Option<u64>,
@@ -223,6 +234,8 @@ impl Settings {
         let ms = |duration: Duration| Some(duration.as_millis() as u64);
         let ms_or_off = |duration: Option<Duration>| ms(duration.unwrap_or_default());
         ConfigFile {
+            read_policy: Some(self.file.read_policy.unwrap_or_default()),
+            hedge_after_ms: Some(self.file.hedge_after_ms.unwrap_or(0)),
             request_timeout_ms: ms(core.request_timeout),
             replica_timeout_ms: ms(core.replica_timeout),
             forward_timeout_ms: ms(core.forward_timeout),
@@ -343,6 +356,10 @@ impl ConfigFile {
                 Some(0) => None,
                 Some(ms) => Some(Duration::from_millis(ms)),
             };
+        }
+        if self.read_policy == Some(ReadPolicySetting::Hedged) {
+            let after = self.hedge_after_ms.filter(|ms| *ms > 0).map(Duration::from_millis);
+            core.read_policy = ReadPolicy::Hedged { after };
         }
         core.background_rate_min = self.background_rate_min.unwrap_or(core.background_rate_min);
         core.background_rate_max = self.background_rate_max.unwrap_or(core.background_rate_max);

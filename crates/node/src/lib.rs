@@ -62,8 +62,8 @@ pub use cluster::{
     MemberReport, MoveReport, PlanReport, RingReport, TransferReport,
 };
 pub use config::{
-    ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, Settings, SettingsError,
-    is_provable,
+    ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, ReadPolicySetting,
+    Settings, SettingsError, is_provable,
 };
 pub use counters::Counters;
 pub use disk::{DiskReport, RoundReport, Rounds};

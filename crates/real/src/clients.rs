@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cartwheel_check::{Exemption, Failure, WriteId};
-use cartwheel_core::{ClientOp, Quorum};
+use cartwheel_core::{ClientError, ClientOp, Quorum};
 use cartwheel_sim::scenario::{ClusterSpec, Span};
 use cartwheel_sim::workload::{Clients, NextStep, OutgoingRequest};
 use tokio::sync::watch;
@@ -14,12 +14,14 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::http;
+use crate::places::Places;
 
 #[derive(Clone)]
 pub struct ClientTasks {
     state: Arc<Mutex<State>>,
     nodes: Arc<[SocketAddr]>,
     cluster: Arc<ClusterSpec>,
+    places: Arc<Places>,
     started_at: Instant,
     closed: watch::Receiver<bool>,
 }
@@ -57,11 +59,19 @@ impl ClientTasks {
         clients: Clients,
         cluster: &ClusterSpec,
         nodes: Vec<SocketAddr>,
+        places: Places,
         closed: watch::Receiver<bool>,
     ) -> Self {
         let state = State { clients, tags: BTreeMap::new(), unexpected: Vec::new(), successes: Vec::new() };
         let (state, cluster) = (Arc::new(Mutex::new(state)), Arc::new(cluster.clone()));
-        Self { state, nodes: nodes.into(), cluster, started_at: Instant::now(), closed }
+        Self {
+            state,
+            nodes: nodes.into(),
+            cluster,
+            places: Arc::new(places),
+            started_at: Instant::now(),
+            closed,
+        }
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -119,6 +129,7 @@ impl ClientTasks {
 
     async fn send(&self, client: usize, ask: OutgoingRequest) -> NextStep {
         let sent_ns = self.now_ns();
+        let patience = ask.timeout.unwrap_or(self.cluster.request_timeout).duration();
         let crash = async {
             match ask.crash_after.map(Span::duration) {
                 Some(after) => sleep(after).await,
@@ -126,9 +137,13 @@ impl ClientTasks {
             }
         };
         tokio::select! {
-            outcome = http::send(self.nodes[ask.node], &ask) => {
+            outcome = self.places.carry((client, ask.node), patience, http::send(self.nodes[ask.node], &ask)) => {
                 let now_ns = self.now_ns();
                 let mut state = self.state();
+                let Some(outcome) = outcome else {
+                    let timeout = ClientError::Timeout { needed: 1, got: 0 };
+                    return state.clients.on_response(client, now_ns, Some(Err(timeout)), true);
+                };
                 if let Some(unexpected) = outcome.unexpected && state.unexpected.len() < UNEXPECTED_MAX {
                     state.unexpected.push(format!("{}: {unexpected}", ask.key));
                 }

@@ -19,6 +19,7 @@ use crate::link_faults::{Link, LinkFault};
 use crate::node::Node;
 use crate::operator::{Change, Operator};
 use crate::outages::OutageLog;
+use crate::places::Places;
 use crate::report::{FaultLog, Report};
 use crate::test_cluster::TestCluster;
 
@@ -61,17 +62,18 @@ impl<'a> Director<'a> {
         scenario: &'a Scenario,
         seed: u64,
         test_cluster: TestCluster,
+        places: Places,
         progress: &'a dyn Fn(&str),
     ) -> Self {
         let (cluster, streams) = (&scenario.cluster, Streams::new(seed));
-        let clients = Clients::new(&scenario.workload, &scenario.visit, cluster.nodes as usize, streams);
+        let clients = Clients::of(scenario, streams);
         let (close, closed) = watch::channel(false);
         let addresses = test_cluster.nodes.iter().map(|node| node.http).collect();
         let keys = scenario.workload.keys;
         Self {
             scenario,
             nemesis: scenario.nemesis.map(|spec| Nemesis::new(spec, cluster, keys, streams)),
-            client_tasks: ClientTasks::new(clients, cluster, addresses, closed),
+            client_tasks: ClientTasks::new(clients, cluster, addresses, places, closed),
             close,
             operator: Operator::default(),
             schedule: BTreeMap::new(),
@@ -386,7 +388,8 @@ impl<'a> Director<'a> {
         let change = match fault {
             Fault::Join { node, .. } => {
                 self.start_spare(*node)?;
-                Change::Join(name(node))
+                let share = self.scenario.shares().swap_remove(*node as usize - 1);
+                Change::Join { node: name(node), weight: share.weight.to_string(), zone: share.zone }
             }
             Fault::Leave { node, .. } => Change::Leave(name(node)),
             Fault::Replace { node, with, .. } => {

@@ -25,6 +25,7 @@ mod network;
 mod node;
 mod operator;
 mod outages;
+mod places;
 mod process_group;
 mod report;
 mod test_cluster;
@@ -93,9 +94,10 @@ pub fn play(
         let mut terminate =
             signal(SignalKind::terminate()).map_err(PlayError::machine("listening to signals"))?;
         network.open_detour(Streams::new(seed).stream(Component::Luck))?;
+        let places = places::Places::create(scenario, &mut network)?;
         let result = async {
             let test_cluster = test_cluster::TestCluster::start(scenario, options, network).await?;
-            director::Director::new(scenario, seed, test_cluster, progress).run().await
+            director::Director::new(scenario, seed, test_cluster, places, progress).run().await
         };
         tokio::select! {
             result = result => result,

@@ -60,7 +60,7 @@ pub struct Network {
     kind: NetworkKind,
     nodes: u32,
     first_port: u16,
-    faults: LinkFaults,
+    pub faults: LinkFaults,
     detour: Option<AbortHandle>,
 }
 

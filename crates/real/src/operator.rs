@@ -8,7 +8,7 @@ use crate::test_cluster::TestCluster;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
-    Join(String),
+    Join { node: String, weight: String, zone: String },
     Leave(String),
     Replace { node: String, with: String, dead: bool },
     Remove(String),
@@ -17,7 +17,8 @@ pub enum Change {
 impl Change {
     fn words(&self) -> Vec<&str> {
         match self {
-            Self::Join(node) => vec!["join", node],
+            Self::Join { node, weight, zone } if zone.is_empty() => vec!["join", node, "--weight", weight],
+            Self::Join { node, weight, zone } => vec!["join", node, "--weight", weight, "--zone", zone],
             Self::Leave(node) => vec!["leave", node],
             Self::Replace { node, with, dead: false } => vec!["replace", node, with],
             Self::Replace { node, with, dead: true } => vec!["replace", node, with, "--dead"],

@@ -1,9 +1,10 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use cartwheel_node::{ClusterReport, ConfigFile, Member, QuorumSetting, Report};
+use cartwheel_core::membership::Share;
+use cartwheel_node::{ClusterReport, ConfigFile, Member, QuorumSetting, ReadPolicySetting, Report};
 use cartwheel_sim::Scenario;
-use cartwheel_sim::scenario::{Fault, KindSpec, NemesisSpec, Span};
+use cartwheel_sim::scenario::{Fault, KindSpec, NemesisSpec, ReadPolicySpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::time::sleep;
 
@@ -48,7 +49,19 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
             "true; only the simulator can set it for all buckets; leave it out".to_owned(),
         );
     }
-    Ok(())
+    if !scenario.cluster.homes.is_empty() {
+        return unplayable(
+            "cluster.homes",
+            "real nodes choose the homes themselves; leave it out".to_owned(),
+        );
+    }
+    if scenario.custom_read_policy.is_some() {
+        return unplayable(
+            "custom_read_policy",
+            "only the simulator can run a policy of your own".to_owned(),
+        );
+    }
+    crate::places::check(scenario)
 }
 
 impl TestCluster {
@@ -132,9 +145,13 @@ impl TestCluster {
 /// `number` counts from 0.
 fn config(scenario: &Scenario, network: &Network, number: u32) -> ConfigFile {
     let name = |number: u32| format!("n{}", number + 1);
-    let founders = (0..scenario.cluster.nodes)
-        .map(|number| Member::new(name(number), network.addresses(number).1))
-        .collect();
+    let member = |(number, Share { weight, zone })| Member {
+        weight: Some(weight),
+        zone: Some(zone).filter(|zone: &String| !zone.is_empty()),
+        ..Member::new(name(number), network.addresses(number).1)
+    };
+    let founders = (0..scenario.cluster.nodes).zip(scenario.shares()).map(member).collect();
+    let is_hedged = scenario.cluster.read_policy == ReadPolicySpec::Hedged;
     let (http, peer) = network.addresses(number);
     let file = ConfigFile::new("real".to_owned(), name(number), http, peer, founders);
     let cluster = &scenario.cluster;
@@ -145,6 +162,9 @@ fn config(scenario: &Scenario, network: &Network, number: u32) -> ConfigFile {
         n: cluster.n,
         r: QuorumSetting(cluster.r.0),
         w: QuorumSetting(cluster.w.0),
+        // Earlier releases do not know these two.
+        read_policy: is_hedged.then_some(ReadPolicySetting::Hedged),
+        hedge_after_ms: is_hedged.then_some(cluster.hedge_after.ns().div_ceil(1_000_000)),
         request_timeout_ms: ms(cluster.request_timeout),
         replica_timeout_ms: ms(cluster.replica_timeout),
         forward_timeout_ms: ms(cluster.replica_timeout),

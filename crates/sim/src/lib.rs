@@ -18,8 +18,10 @@ mod views;
 
 pub use scenario::{Promise, Scenario, ScenarioError, latency};
 pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
-pub use simulator::{NodeEvent, replay, run, run_and_spell_out, run_heard, run_recorded, run_watched};
+pub use simulator::{NodeEvent, Observers};
 pub use simulator::{nemesis, streams, workload};
+pub use simulator::{replay, run, run_and_spell_out, run_heard, run_observed, run_recorded, run_watched};
+pub use views::operations::{OperationRow, Staleness};
 pub use views::report::Report;
 pub use views::timeline::TimelineEntry;
 pub use views::{replay, report, trace};

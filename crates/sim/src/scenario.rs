@@ -7,7 +7,9 @@ mod faults;
 mod first_ring;
 pub mod latency;
 mod nemesis;
+mod network;
 mod parse;
+mod places;
 mod progress;
 mod promise;
 mod units;
@@ -16,6 +18,7 @@ mod workload;
 mod write;
 
 use cartwheel_core::flaw::Flaw;
+use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
 use serde::{Deserialize, Serialize};
 
 pub use counter::Counter;
@@ -24,7 +27,9 @@ pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
 pub(crate) use first_ring::share;
 pub use latency::Latency;
 pub use nemesis::{FaultKind, NemesisSpec};
+pub use network::{NetworkSpec, PublishedLatencies};
 pub use parse::ScenarioError;
+pub use places::{Sites, ZoneSpec};
 pub use promise::Promise;
 pub use units::{Chance, Probability, QuorumSpec, Span, TargetSpec};
 pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
@@ -53,8 +58,15 @@ pub struct Scenario {
     /// After the cluster has converged, its nodes must find nothing to do for this time, although all keys are read.
     #[serde(default, skip_serializing_if = "Span::is_zero_ref")]
     pub rest: Span,
+    /// At this interval, the judges rule on the writes that no node holds any more, and the run forgets them. With 0, it
+    /// remembers all writes until its end.
+    #[serde(default = "millis::<10_000>", skip_serializing_if = "is_ten_seconds")]
+    pub judge_every: Span,
     /// Only `nodes` is required in this section. All other settings have defaults.
     pub cluster: ClusterSpec,
+    /// Without `[[zone]]` sections, all nodes are equally far from each other, and every client reaches every node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub zone: Vec<ZoneSpec>,
     /// By default, links have a median latency of 0.5 ms, and lose no messages.
     #[serde(default)]
     pub network: NetworkSpec,
@@ -87,9 +99,23 @@ pub struct Scenario {
     /// The planted bug that all nodes of this run have. Only `--flaw` sets this.
     #[serde(skip)]
     pub flaw: Option<Flaw>,
+    /// A program can set a read policy of its own here. It replaces `cluster.read_policy`.
+    #[serde(skip)]
+    pub custom_read_policy: Option<CustomReadPolicy>,
 }
 
 impl Scenario {
+    pub(crate) fn read_policy(&self) -> ReadPolicy {
+        match (self.custom_read_policy, self.cluster.read_policy) {
+            (Some(custom), _) => ReadPolicy::Custom(custom),
+            (None, ReadPolicySpec::AllAtOnce) => ReadPolicy::AllAtOnce,
+            (None, ReadPolicySpec::Hedged) => {
+                let after = self.cluster.hedge_after;
+                ReadPolicy::Hedged { after: (!after.is_zero()).then(|| after.duration()) }
+            }
+        }
+    }
+
     /// Returns the listed faults. Those in `then` take the place of their `after` fault, and their `at` is a delay.
     pub fn all_faults(&self) -> impl Iterator<Item = &Fault> {
         self.fault.iter().flat_map(Fault::parts)
@@ -131,6 +157,16 @@ pub struct ClusterSpec {
     /// The weights of n1, n2 and so on. A short list is repeated. By default, all nodes have the same weight.
     #[serde(default)]
     pub weights: Vec<u16>,
+    /// The N homes of each partition in the first ring, counted from 1. A short list is repeated. By default, the founders take
+    /// turns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub homes: Vec<Vec<u32>>,
+    /// The choice of the homes that a get asks first.
+    #[serde(default)]
+    pub read_policy: ReadPolicySpec,
+    /// A hedged get asks the other homes after this time. With 0, the time follows the latencies of the homes.
+    #[serde(default)]
+    pub hedge_after: Span,
     /// R, the number of nodes that must answer a get.
     #[serde(default)]
     pub r: QuorumSpec,
@@ -211,6 +247,18 @@ pub struct ClusterSpec {
     pub hints: bool,
 }
 
+/// Scenario files write this as `cluster.read_policy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ReadPolicySpec {
+    /// A get asks all homes.
+    #[default]
+    AllAtOnce,
+    /// A get asks the R fastest homes, and the others only if these are late or fail.
+    Hedged,
+}
+
 impl ClusterSpec {
     /// Returns a cluster with this many nodes, and default values for all other settings.
     pub fn of(nodes: u32) -> Self {
@@ -245,6 +293,10 @@ fn equals<const COUNT: u32>(count: &u32) -> bool {
     *count == COUNT
 }
 
+fn is_ten_seconds(span: &Span) -> bool {
+    *span == millis::<10_000>()
+}
+
 fn enabled() -> bool {
     true
 }
@@ -256,37 +308,6 @@ fn enabled() -> bool {
 pub struct ListingSpec {
     /// The time between two listings, while clients work and faults happen.
     pub every: Span,
-}
-
-/// The properties of all links between nodes, and between clients and nodes.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct NetworkSpec {
-    /// The latency of one message in one direction.
-    pub latency: Latency,
-    /// Only messages between nodes are lost. The default is 0.
-    pub loss: Probability,
-    /// The probability that a message between nodes arrives twice.
-    pub duplication: Probability,
-    /// The probability that a message between nodes is delayed, so that later messages overtake it.
-    pub reordering: Probability,
-    /// This time is added to `latency`. The default is 20 ms on average.
-    pub reordering_delay: Latency,
-    /// The capacity of a link in one direction, in KiB per second. Messages queue for it. With 0 there is no limit.
-    pub bandwidth_kib: u64,
-}
-
-impl Default for NetworkSpec {
-    fn default() -> Self {
-        Self {
-            latency: Latency::LogNormal { median: Span::from_us(500), sigma: 0.5 },
-            loss: Probability::default(),
-            duplication: Probability::default(),
-            reordering: Probability::default(),
-            reordering_delay: Latency::Exponential { min: Span::default(), mean: Span::from_ms(20) },
-            bandwidth_kib: 0,
-        }
-    }
 }
 
 /// The section `[disk]`, which sets how long operations take, and the limits of the store.

@@ -4,6 +4,7 @@
 //! what the nodes promise at all times. Then all faults end, and the cluster must converge within a time limit.
 
 mod calls;
+mod checkpoints;
 mod client_timeout;
 mod clock;
 mod convergence;
@@ -19,8 +20,11 @@ mod latency;
 mod listener;
 mod listings;
 mod lookup;
+mod meter;
 pub mod nemesis;
 mod network;
+mod observers;
+mod operations;
 mod operator;
 mod oracle;
 mod outcome;
@@ -46,6 +50,7 @@ use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Outbox, Output};
 
 use self::calls::Call;
+use self::checkpoints::Checkpoints;
 use self::copy_processes::{CopyEvent, CopyProcesses};
 use self::event_seeds::EventSeeds;
 use self::fault_log::{FaultLog, Origin};
@@ -53,9 +58,11 @@ use self::faults::{FaultEnd, Rollback};
 use self::healing::Healing;
 pub use self::listener::{NodeEvent, run_heard};
 use self::listings::Listings;
+use self::meter::Meter;
 use self::nemesis::Nemesis;
 use self::network::Network;
 pub(crate) use self::network::message_role;
+pub use self::observers::{Observers, run_observed};
 use self::operator::Operator;
 use self::oracle::{ClusterSnapshot, Oracle, Rings};
 pub(crate) use self::process::Process;
@@ -66,7 +73,7 @@ use self::streams::Streams;
 use self::triggers::AimedFault;
 use self::workload::Clients;
 use crate::scenario::{Counter, Fault, Scenario};
-use crate::views::report::Report;
+use crate::views::report::{Report, Traffic};
 use crate::views::timeline::Timeline;
 use crate::views::trace::TraceDigest;
 
@@ -77,14 +84,16 @@ pub fn run(scenario: &Scenario, seed: u64) -> Report {
 
 /// Runs `scenario` like [`run`], and regularly stores its simulated time in `now_ns`, in nanoseconds.
 pub fn run_watched(scenario: &Scenario, seed: u64, now_ns: &AtomicU64) -> Report {
-    Simulator { progress: Some(now_ns), ..Simulator::new(scenario, seed) }.run().report()
+    run_observed(scenario, seed, Observers { now_ns: Some(now_ns), ..Observers::default() })
 }
 
 /// Runs `scenario` like [`run`], and also returns an explicit scenario, which lists every visit and fault with its
 /// time. When that runs, only the network, the disks and the nodes still use random numbers. The puts that load the keys of a
 /// YCSB workload are ordinary visits there, so they count in the figures of the clients.
 pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
-    let simulator = Simulator::new(scenario, seed).run();
+    let mut simulator = Simulator::new(scenario, seed);
+    simulator.clients.forgets_visits = false;
+    let simulator = simulator.run();
     let mut fault = [&scenario.fault[..], &simulator.nemesis_faults].concat();
     fault.sort_by_key(Fault::at);
     let visit = simulator.clients.visits();
@@ -110,7 +119,7 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
 /// - `MembershipTask` and `SettingTask` are an operator's next attempt to change members or properties.
 #[derive(Debug)]
 pub(crate) enum Event {
-    Deliver { from: u32, to: u32, message: Message },
+    Deliver { from: u32, to: u32, traffic: Traffic, message: Message },
     Storage { node: u32, start: u32, request: StorageRequest },
     Synced { node: u32, start: u32 },
     CancelUpdate { node: u32, start: u32, ticket: Ticket },
@@ -169,13 +178,14 @@ struct Simulator<'a> {
     counters: BTreeMap<Counter, u64>,
     siblings_max: u32,
     timeline: Timeline,
+    meter: Meter,
+    checkpoints: Checkpoints,
     events: u64,
     bytes_received: u64,
     recorder: Option<Box<Recorder>>,
     /// The run stops at this time. Later events remain in the queue.
     stop_at_ns: u64,
-    /// An optional counter in which the run regularly stores its simulated time.
-    progress: Option<&'a AtomicU64>,
+    observers: Observers<'a>,
     listener: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
 }
 
@@ -184,20 +194,23 @@ impl<'a> Simulator<'a> {
         let streams = Streams::new(seed);
         let (cluster, workload) = (&scenario.cluster, &scenario.workload);
         let nodes = cluster.nodes + cluster.spares;
-        let ring = cluster.first_ring().expect("the scenario was checked");
-        let process = |index| Process::new(index, scenario, ring.clone(), streams);
+        let ring = scenario.first_ring().expect("the scenario was checked");
+        let config = process::config(scenario, ring.clone());
+        let process = |index| Process::new(index, scenario, &config, streams);
+        let mut clients = Clients::of(scenario, streams);
+        clients.forgets_visits = true;
         let nemesis = |spec| Nemesis::new(spec, cluster, workload.keys, streams).against(scenario);
         Self {
             scenario,
             seed,
             streams,
-            rings: Rings::new(ring.clone()),
+            rings: Rings::new(ring),
             now: 0,
             queue: queue::Queue::new(),
             processes: (0..nodes).map(process).collect(),
-            network: Network::new(scenario.network.clone(), nodes as usize, streams),
+            network: Network::new(scenario.network.clone(), scenario.sites(), nodes as usize, streams),
             event_seeds: EventSeeds::new(streams),
-            clients: Clients::new(workload, &scenario.visit, cluster.nodes as usize, streams),
+            clients,
             nemesis: scenario.nemesis.map(nemesis),
             nemesis_faults: Vec::new(),
             fault_log: FaultLog::new(scenario),
@@ -218,11 +231,13 @@ impl<'a> Simulator<'a> {
             counters: BTreeMap::new(),
             siblings_max: 0,
             timeline: Timeline::default(),
+            meter: Meter::default(),
+            checkpoints: Checkpoints::default(),
             events: 0,
             bytes_received: 0,
             recorder: None,
             stop_at_ns: u64::MAX,
-            progress: None,
+            observers: Observers::default(),
             listener: None,
         }
     }
@@ -256,12 +271,14 @@ impl<'a> Simulator<'a> {
             }
             self.now = at;
             self.events += 1;
-            if let (Some(progress), 0) = (self.progress, self.events % 4_096) {
+            if let (Some(progress), 0) = (self.observers.now_ns, self.events % 4_096) {
                 progress.store(at, Ordering::Relaxed);
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
                 (0..self.processes.len() as u32).for_each(|node| self.update_ring(node));
                 self.rings.forget(self.now);
+                self.forget_old_writes();
+                self.pass_recording_on();
             }
             let event = self.queue.pop().expect("an event is due");
             if let Event::AllFaultsEnd = event {
@@ -312,10 +329,14 @@ impl<'a> Simulator<'a> {
             return self.queue.push(until, event);
         }
         match event {
-            Event::Deliver { from, to, message } => {
+            Event::Deliver { from, to, traffic, message } => {
                 self.note_original_heard(from, to);
-                let from = NodeId(u64::from(from) + 1);
+                let (from, bytes_before) = (NodeId(u64::from(from) + 1), self.bytes_received);
                 self.handle(to, Input::Peer { from, message });
+                self.meter.bytes[traffic as usize] += self.bytes_received - bytes_before;
+                if traffic == Traffic::Gossip {
+                    self.measure_spread();
+                }
             }
             Event::Storage { node, start, request } => self.on_storage(node, start, request),
             Event::Synced { node, start } => self.on_synced(node, start),
@@ -358,7 +379,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    fn observers(&mut self) -> (&mut Oracle, Option<&mut Recorder>, ClusterSnapshot<'_>) {
+    fn watchers(&mut self) -> (&mut Oracle, Option<&mut Recorder>, ClusterSnapshot<'_>) {
         let snapshot = ClusterSnapshot {
             at_ns: self.now,
             rings: &self.rings,
@@ -371,12 +392,12 @@ impl<'a> Simulator<'a> {
     }
 
     fn inform<T>(&mut self, event: impl FnOnce(&mut Oracle, &ClusterSnapshot<'_>) -> T) -> T {
-        let (oracle, _, snapshot) = self.observers();
+        let (oracle, _, snapshot) = self.watchers();
         event(oracle, &snapshot)
     }
 
     fn record(&mut self, event: impl FnOnce(&mut Recorder, &ClusterSnapshot<'_>)) {
-        if let (_, Some(recorder), snapshot) = self.observers() {
+        if let (_, Some(recorder), snapshot) = self.watchers() {
             event(recorder, &snapshot);
         }
     }
@@ -467,16 +488,19 @@ impl<'a> Simulator<'a> {
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.count(Counter::DigestReplies);
         }
+        let traffic = self.traffic_of((from, to), message);
         let mut arrivals = self.network.send(self.now, (from, to), message);
         let (first, second) = (arrivals.next(), arrivals.next());
         let arrivals = [first, second].map(|after| Some(self.now + after?));
-        self.record(|recorder, snapshot| recorder.record_send(snapshot, from, to, message, arrivals));
+        self.record(|recorder, snapshot| {
+            recorder.record_send(snapshot, (from, to), (traffic, message), arrivals)
+        });
         if let Some(second) = second {
-            self.schedule(second, Event::Deliver { from, to, message: message.clone() });
+            self.schedule(second, Event::Deliver { from, to, traffic, message: message.clone() });
         }
         if let Some(first) = first {
             let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
-            self.schedule(first, Event::Deliver { from, to, message });
+            self.schedule(first, Event::Deliver { from, to, traffic, message });
         }
     }
 
@@ -542,6 +566,9 @@ impl<'a> Simulator<'a> {
             CoreEvent::RingChanged { .. } => {
                 self.update_ring(node);
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
+            }
+            CoreEvent::Suspected { node: suspect } => {
+                self.meter.on_suspicion(self.now, *suspect, &self.processes)
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));

@@ -215,10 +215,12 @@ impl Engine {
     }
 
     /// Writes the owner of a repaired store durably, with the number of commits, which can be missing after the journal has lost batches.
-    pub fn set_owner(&self, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
+    pub fn set_owner(&self, identity: &Identity, store: StoreId, is_repaired: bool) -> Result<(), OpenError> {
         let mut batch = owner_entries(identity, store);
         batch.insert(Keyspace::Meta, COMMITS, self.commits().to_be_bytes());
-        batch.insert(Keyspace::Meta, REPAIRED, store.0.to_be_bytes());
+        if is_repaired {
+            batch.insert(Keyspace::Meta, REPAIRED, store.0.to_be_bytes());
+        }
         self.db.write(batch).map_err(OpenError::engine(self.path()))
     }
 

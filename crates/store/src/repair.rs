@@ -50,7 +50,9 @@ pub fn check_and_repair(
     let gaps = Gaps { may_hold_reaped: gaps.may_hold_reaped || !is_covered, ..gaps };
     gaps.write(engine.path()).map_err(failed())?;
     let store = StoreId(getrandom::u64()?);
-    engine.set_owner(identity, store)?;
+    // If the first start has crashed, there was nothing to lose, and no later start must take this one for a repair.
+    let is_first_start = witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0;
+    engine.set_owner(identity, store, !is_first_start)?;
     let uncovered = engine.remove_uncovered(&gaps.tokens).map_err(failed())?;
     engine.rebuild_indexes(&gaps.tokens).map_err(failed())?;
     engine.db.acknowledge_losses().map_err(failed())?;
@@ -58,8 +60,7 @@ pub fn check_and_repair(
     let number = witnesses.boot.map_or(0, |boot| boot.number);
     BootFile { store, number, continuous_since: number, is_stopped: false, commits: 0 }.write(dir)?;
     Gaps { is_repaired: true, ..gaps.clone() }.write(engine.path()).map_err(failed())?;
-    if witnesses.boot.is_none() && witnesses.cluster.is_none() && engine.commits() == 0 {
-        // The first start has crashed, and there was nothing to lose.
+    if is_first_start {
         return Gaps::remove(engine.path()).map(|()| store).map_err(OpenError::io("remove", engine.path()));
     }
     engine.count_damage(u64::from(engine.db.repairs == 0));

@@ -2,9 +2,12 @@
 
 use std::fmt::Debug;
 
-use cartwheel_sim::report::{Counter, Exemption, Guarantee, Promise, Quantiles, Report, Requests, Ruling};
+use cartwheel_sim::report::{
+    Counter, Exemption, Guarantee, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, Ruling,
+    Traffic,
+};
 
-use super::frame::{Cell, Column, Kind, count};
+use crate::data_file::frame::{Cell, Column, Kind, count};
 
 /// The column with a sentence for each fault that never struck.
 pub const MISSED_FAULTS: &str = "missed_faults";
@@ -52,9 +55,10 @@ pub fn measures() -> Vec<Measure> {
     ]);
     all.extend(Counter::ALL.iter().map(|&counter| {
         Measure::new(counter.name(), Kind::Int, move |report| {
-            // The simulator does not recognize stale reads of data types. Only runs with data types have the promise
-            // `Merged`.
-            let is_known = counter != Counter::StaleReads || !report.promises.contains_key(&Promise::Merged);
+            // The simulator does not recognize stale reads and false conflicts of data types. Only runs with data types have the
+            // promise `Merged`.
+            let is_known = ![Counter::StaleReads, Counter::FalseConflicts].contains(&counter)
+                || !report.promises.contains_key(&Promise::Merged);
             if is_known { count(report.count(counter)) } else { Cell::Null }
         })
     }));
@@ -80,7 +84,60 @@ pub fn measures() -> Vec<Measure> {
         sentences => sentences.join(" | ").into(),
     }));
     all.push(Measure::new("build", Kind::Text, |report| report.build.as_str().into()));
+    add_measurements(&mut all);
     all
+}
+
+fn add_measurements(all: &mut Vec<Measure>) {
+    type Number = fn(&Measurements) -> Option<u64>;
+    let numbers: [(&str, Number); 9] = [
+        ("visits", |it| Some(it.visits)),
+        ("visits_succeeded", |it| Some(it.visits_succeeded)),
+        ("gets_first_attempt", |it| Some(it.gets_first_attempt)),
+        ("puts_first_attempt", |it| Some(it.puts_first_attempt)),
+        ("converge_us", |it| it.converge_us),
+        ("detect_first_us", |it| it.detect_first_us),
+        ("detect_all_us", |it| it.detect_all_us),
+        ("spread_us", |it| it.spread_us),
+        ("clock_entries_max", |it| it.clock_entries_mean.map(|_| it.clock_entries_max)),
+    ];
+    all.extend(numbers.map(|(name, of)| {
+        Measure::new(name, Kind::Int, move |report| of(&report.measurements).map_or(Cell::Null, count))
+    }));
+    all.push(Measure::new("clock_entries_mean", Kind::Float, |report| {
+        report.measurements.clock_entries_mean.into()
+    }));
+    all.push(Measure::new("first_attempt_availability", Kind::Float, |report| {
+        report.first_attempt_availability().into()
+    }));
+    all.extend(Traffic::ALL.iter().map(|traffic| {
+        Measure::count(format!("bytes_{}", traffic.name()), |report| {
+            report.measurements.bytes.get(traffic).copied().unwrap_or(0)
+        })
+    }));
+    add_node_measures(all, "copies", |node| node.copies);
+    add_node_measures(all, "client_requests", |node| node.client_requests);
+    add_node_measures(all, "disk_requests", |node| node.disk_requests);
+    all.push(Measure::count("copies", |report| {
+        report.measurements.nodes.iter().map(|node| node.copies).sum()
+    }));
+}
+
+/// Adds the lowest, the mean and the highest value among the members.
+fn add_node_measures(all: &mut Vec<Measure>, name: &str, of: fn(&NodeLoad) -> u64) {
+    let values = move |report: &Report| -> Vec<u64> {
+        report.measurements.nodes.iter().filter(|node| node.is_member).map(of).collect()
+    };
+    all.push(Measure::new(format!("node_{name}_min"), Kind::Int, move |it| {
+        values(it).into_iter().min().into()
+    }));
+    all.push(Measure::new(format!("node_{name}_mean"), Kind::Float, move |report| {
+        let values = values(report);
+        (values.iter().sum::<u64>() as f64 / values.len() as f64).into()
+    }));
+    all.push(Measure::new(format!("node_{name}_max"), Kind::Int, move |it| {
+        values(it).into_iter().max().into()
+    }));
 }
 
 fn promise_measure(promise: Promise) -> Measure {

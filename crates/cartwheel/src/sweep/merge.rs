@@ -1,9 +1,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::file::{self, Format};
-use super::frame::{Cell, Column, Frame, Kind, Metadata, RUN, text};
+use super::comparison::ComparisonArgs;
 use super::measure::measures;
+use crate::data_file::frame::{Cell, Column, Frame, Kind, Metadata, RUN, text};
+use crate::data_file::{self, Format};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -16,16 +17,19 @@ pub struct Args {
     /// Replace the output file if it exists.
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    pub comparison: ComparisonArgs,
 }
 
 pub fn run(args: &Args) -> Result<Frame, String> {
-    file::check(&args.output, args.force)?;
+    data_file::check(&args.output, args.force)?;
     let input = |path: &PathBuf| {
         let (path, has_types) = (path.clone(), Format::of(path)? == Format::Parquet);
-        Ok(Input { frame: file::read(&path)?, path, has_types })
+        Ok(Input { frame: data_file::read(&path)?, path, has_types })
     };
     let frame = merge(args.inputs.iter().map(input).collect::<Result<_, String>>()?)?;
-    file::write(&frame, &args.output, args.force)?;
+    args.comparison.check(&frame.columns, Some(1))?;
+    data_file::write(&frame, &args.output, args.force)?;
     Ok(frame)
 }
 
@@ -149,7 +153,7 @@ mod tests {
     }
 
     fn texts(lines: &str) -> (Frame, bool) {
-        (super::super::csv_file::read(lines.as_bytes()).unwrap(), false)
+        (crate::data_file::csv_file::read(lines.as_bytes()).unwrap(), false)
     }
 
     fn merge_inputs(inputs: Vec<(Frame, bool)>) -> Result<Frame, String> {

@@ -8,9 +8,9 @@ use serde::Deserialize;
 use toml::de::DeTable;
 use toml::{Table, Value};
 
-use super::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use super::measure::{Measure, measures};
 use super::vary::VariedSetting;
+use crate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use crate::output::quoted;
 use crate::scenario;
 

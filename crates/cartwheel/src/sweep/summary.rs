@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
-use super::frame::{Cell, Frame, RUN, text};
 use super::measure::MISSED_FAULTS;
+use crate::data_file::frame::{Cell, Frame, RUN, text};
 use crate::table::Table;
 
 /// Summarizes consecutive rows with the same settings in one line. The settings are the columns between the run number

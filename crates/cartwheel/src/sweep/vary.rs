@@ -5,11 +5,11 @@ use std::str::FromStr;
 
 use toml::{Table, Value};
 
-use super::frame::{Cell, Column, Kind, count};
+use crate::data_file::frame::{Cell, Column, Kind, count};
 use crate::output::quoted;
 
 /// The top-level keys of a scenario file that can be varied. Every other name without a path belongs to `[cluster]`.
-const TOP_LEVEL_KEYS: [&str; 2] = ["duration", "settle"];
+const TOP_LEVEL_KEYS: [&str; 3] = ["duration", "settle", "judge_every"];
 
 const RANGE_MAX: i64 = 100_000;
 

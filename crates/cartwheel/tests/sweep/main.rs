@@ -1,3 +1,4 @@
+mod comparing;
 mod merging;
 mod readers;
 mod refused;

@@ -1,5 +1,6 @@
 //! Coordinates gets (sections 4.5 and 4.8 of the Dynamo paper). The coordinator sends a read to all N homes, responds
-//! when R nodes have replied, and repairs outdated homes afterwards.
+//! when R nodes have replied, and repairs outdated homes afterwards. A [read policy](crate::read_policy) can delay some
+//! of these reads.
 //!
 //! Any node can coordinate a get. The coordinator also reads from suspected homes, because a reply would prove that
 //! they are alive, but it reads from a fallback at the same time. The reply of a fallback counts only if it contains a
@@ -33,6 +34,7 @@ use core::time::Duration;
 use super::conditional::ConditionalPut;
 use super::digests::{ExpectedReply, states_to_request};
 use super::quorum::{GetNeeds, Needs, NotFoundRules, Role, Tally};
+use super::read_plans::ReadPlanner;
 use crate::boundary::{Answer, ClientError, Event, QuorumKind, WriteOptions};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -42,6 +44,7 @@ use crate::key::Key;
 use crate::message::{LivenessMessage, Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
+use crate::read_policy::{PlannedRead, ReadPolicy};
 use crate::replica::{ReplicaServer, Update};
 use crate::ring::RingVersion;
 use crate::storage::{StorageError, StorageOp};
@@ -54,6 +57,7 @@ const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 #[derive(Debug, Default)]
 pub(crate) struct Gets {
     running: BTreeMap<OpId, Get>,
+    planner: ReadPlanner,
 }
 
 #[derive(Debug)]
@@ -68,7 +72,10 @@ struct Get {
     /// The bucket's policy when the get began.
     policy: Policy,
     reads: Vec<ReplicaRead>,
-    /// The home that is asked for its state although it may be large. `None`: this node is a home itself, or no home is
+    /// The homes that the read policy lets wait, in the order in which they are asked.
+    delayed: Vec<PlannedRead>,
+    hedge_at: Option<Instant>,
+    /// The home that is asked for its state although it may be large. `None`: this node reads its own copy, or no home is
     /// available.
     source: Option<NodeId>,
     /// The time that a node has to send its state: twice the time that the slowest digest took.
@@ -182,10 +189,18 @@ impl Gets {
         let op = cx.next_request(Requester::Gets);
         let GetNeeds { needs, not_found } = get_needs;
         let list = cx.preference_list(&key, needs.n);
-        let is_home = list.homes().contains(&cx.me());
-        let available_home = list.homes().iter().copied().find(|home| !cx.env.is_unavailable(*home));
         let home_counts = home_counts(cx, &key, needs.n);
         let has_other_homes = needs.n < cx.env.config.n || home_counts.is_some();
+        let has_policy = cx.env.config.read_policy != ReadPolicy::AllAtOnce
+            && matches!(caller, GetCaller::Client(_))
+            && !has_other_homes;
+        let mut delayed =
+            if has_policy { self.planner.plan(cx, op, list.homes(), needs) } else { Vec::new() };
+        delayed.retain(|read| !read.after.is_zero());
+        let is_first = |home: &NodeId| delayed.iter().all(|read| read.home != *home);
+        let mut first_homes = list.homes().iter().copied().filter(is_first);
+        let reads_own_copy = first_homes.clone().any(|home| home == cx.me());
+        let source = first_homes.find(|home| !reads_own_copy && !cx.env.is_unavailable(*home));
         let mut get = Get {
             ring: cx.env.cluster.ring.version(),
             caller: Some(caller),
@@ -193,7 +208,9 @@ impl Gets {
             not_found,
             policy: cx.policy(&key),
             reads: Vec::with_capacity(usize::from(needs.n)),
-            source: available_home.filter(|_| !is_home),
+            delayed,
+            hedge_at: None,
+            source,
             state_wait: STATE_WAIT_MIN,
             state_due_at: None,
             fallbacks: if needs.sloppy { list.fallbacks().to_vec() } else { Vec::new() },
@@ -211,11 +228,11 @@ impl Gets {
             timer_at: expires_at.min(cx.time() + cx.env.config.replica_timeout),
         };
         for &home in list.homes() {
-            get.send_read(cx, op, home, Role::Home);
-            if home != cx.me() && cx.env.is_unavailable(home) {
-                get.read_from_fallback(cx, op);
+            if get.delayed.iter().all(|read| read.home != home) {
+                get.read_from_home(cx, op, home);
             }
         }
+        get.send_delayed_reads(cx, op);
         if let Some(counts) = &get.home_counts {
             get.read_from_first_homes(cx, op, *counts.end());
         }
@@ -243,6 +260,9 @@ impl Gets {
         result: Result<Siblings, ReplicaError>,
     ) -> CheckedPut {
         let get = self.running.get_mut(&op)?;
+        if let Some(sent_at) = get.pending_since(from) {
+            self.planner.observe(cx, from, result.is_ok().then(|| cx.time().since(sent_at)));
+        }
         match (get.pending_since(from), &result) {
             (Some(sent_at), Err(ReplicaError::Overloaded)) => cx.foreground_failure(sent_at),
             (Some(sent_at), _) => cx.foreground_access(sent_at),
@@ -259,6 +279,7 @@ impl Gets {
         let get = self.running.get_mut(&op)?;
         if let Some(sent_at) = get.pending_since(from) {
             cx.foreground_access(sent_at);
+            self.planner.observe(cx, from, Some(cx.time().since(sent_at)));
         }
         let read = get.reads.iter_mut().find(|read| read.node == from && read.is_pending())?;
         if read.needs_state {
@@ -276,9 +297,15 @@ impl Gets {
         self.advance(cx, op)
     }
 
+    pub fn on_hedge(&mut self, cx: &mut Cx, op: OpId) {
+        if let Some(get) = self.running.get_mut(&op) {
+            get.send_delayed_reads(cx, op);
+        }
+    }
+
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
         let get = self.running.get_mut(&op)?;
-        let timeouts = get.record_timeouts(cx);
+        let timeouts = get.record_timeouts(cx, &mut self.planner);
         if get.caller.is_none() {
             // A state that was requested because of its digest may still be on its way. Without it, the homes that are
             // behind would not be repaired.
@@ -306,6 +333,7 @@ impl Gets {
             self.start(cx, caller, key, needs, expires_at);
             return None;
         }
+        get.send_delayed_reads(cx, op);
         get.ask_again(cx, op);
         for _ in 0..timeouts {
             get.read_from_fallback(cx, op);
@@ -328,6 +356,7 @@ impl Gets {
             }
             checked = get.respond(cx, Ok(get.response()));
         }
+        get.send_delayed_reads(cx, op);
         if get.caller.is_none() {
             if get.reads.iter().all(|read| read.reply.is_some()) {
                 self.finish(cx, op);
@@ -354,6 +383,9 @@ impl Gets {
         cx.disarm(get.timer_at, Timer::Get(op));
         if let Some(due_at) = get.state_due_at {
             cx.disarm(due_at, Timer::GetState(op));
+        }
+        if let Some(due_at) = get.hedge_at {
+            cx.disarm(due_at, Timer::Hedge(op));
         }
         let may_repair = cx.env.config.healing.read_repair && cx.storage_has_room_for_values();
         if get.merged.is_empty() || !may_repair || get.must_not_repair(cx) {
@@ -383,6 +415,38 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
 }
 
 impl Get {
+    fn read_from_home(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
+        self.send_read(cx, op, home, Role::Home);
+        if home != cx.me() && cx.env.is_unavailable(home) {
+            self.read_from_fallback(cx, op);
+        }
+    }
+
+    /// Asks the delayed homes whose time has come, and as many others as the quorum needs. After the response, it asks none.
+    fn send_delayed_reads(&mut self, cx: &mut Cx, op: OpId) {
+        let Needs { total, homes, .. } = self.tally.needs();
+        while let Some(&PlannedRead { home, after }) = self.delayed.first().filter(|_| self.caller.is_some())
+        {
+            let may_vote = |read: &&ReplicaRead| {
+                read.role == Role::Home && (self.tally.by().contains(&read.node) || read.may_reply(cx))
+            };
+            let due_at = self.started_at + after;
+            if cx.time() < due_at && self.reads.iter().filter(may_vote).count() >= total.max(homes).into() {
+                if self.hedge_at != Some(due_at) {
+                    cx.rearm(&mut self.hedge_at, due_at, Timer::Hedge(op));
+                }
+                return;
+            }
+            self.delayed.remove(0);
+            // The node that was asked for the state may be the slow one.
+            self.source = Some(home);
+            self.read_from_home(cx, op, home);
+        }
+        if let Some(due_at) = self.hedge_at.take() {
+            cx.disarm(due_at, Timer::Hedge(op));
+        }
+    }
+
     fn send_read(&mut self, cx: &mut Cx, op: OpId, node: NodeId, role: Role) {
         let needs_state = node == cx.me() || self.source == Some(node);
         let (sent_at, is_overdue, digest, reply) = (cx.time(), false, None, None);
@@ -532,7 +596,7 @@ impl Get {
     }
 
     /// Reports nodes that have exceeded the timeout to the failure detection, each once. It returns their number.
-    fn record_timeouts(&mut self, cx: &mut Cx) -> usize {
+    fn record_timeouts(&mut self, cx: &mut Cx, planner: &mut ReadPlanner) -> usize {
         let me = cx.me();
         let sent_before = cx.time().0.saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
         let mut timeouts = 0;
@@ -540,6 +604,7 @@ impl Get {
             if read.is_pending() && !read.is_overdue && read.sent_at.0 <= sent_before && read.node != me {
                 read.is_overdue = true;
                 timeouts += 1;
+                planner.observe(cx, read.node, None);
                 cx.foreground_silence(read.node, read.sent_at);
                 cx.record_missed_reply(read.node, read.sent_at);
             }

@@ -497,6 +497,7 @@ impl Machines {
                 let checked = self.gets.on_timer(cx, op);
                 self.on_put_checked(cx, checked);
             }
+            Timer::Hedge(op) => self.gets.on_hedge(cx, op),
             Timer::GetState(op) => {
                 let checked = self.gets.on_late_state(cx, op);
                 self.on_put_checked(cx, checked);

@@ -127,6 +127,7 @@ impl ConfigFile {
             ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),
             ("requests_max", count(self.requests_max), 1..=1 << 24),
             ("suspect_after", count(self.suspect_after), 1..=1 << 20),
+            ("hedge_after_ms", self.hedge_after_ms, 0..=TIME_LIMIT_MS),
             ("request_timeout_ms", self.request_timeout_ms, TIME_MS),
             ("replica_timeout_ms", self.replica_timeout_ms, TIME_MS),
             ("forward_timeout_ms", self.forward_timeout_ms, TIME_MS),

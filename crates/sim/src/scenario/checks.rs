@@ -15,13 +15,14 @@ impl Scenario {
     /// Checks the rules that the types cannot express.
     pub(crate) fn check(&self) -> Result<(), (String, String)> {
         self.check_cluster()?;
-        self.network.latency.check("network.latency")?;
-        self.network.reordering_delay.check("network.reordering_delay")?;
+        self.network.check()?;
         self.disk.read.check("disk.read")?;
         self.disk.write.check("disk.write")?;
         self.disk.sync.check("disk.sync")?;
         self.check_store_limits()?;
         self.workload.check()?;
+        self.check_zones()?;
+        self.cluster.check_homes()?;
         self.check_progress()?;
         self.check_visits()?;
         self.check_faults()?;
@@ -29,6 +30,12 @@ impl Scenario {
         check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
         if let Some(listing) = self.listing {
             check_interval("listing.every", listing.every)?;
+        }
+        if !self.judge_every.is_zero() && self.judge_every < Span::from_ms(100) {
+            return Err((
+                "judge_every".into(),
+                format!("{}; allowed: 0s, or 100ms or more", self.judge_every),
+            ));
         }
         positive("duration", self.duration)?;
         positive("settle", self.settle)

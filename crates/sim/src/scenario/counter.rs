@@ -100,7 +100,7 @@ pub enum Counter {
     /// was done twice.
     FalseSiblingsExplained,
     Deletes,
-    /// A get returned neither a write that had been acknowledged before it began, nor a version that had seen it.
+    /// A get returned neither a write that had been acknowledged to its client before it began, nor a version that had seen it.
     StaleReads,
     ClientCrashes,
     /// A visit began late, because its client was still busy with an earlier visit.
@@ -140,6 +140,16 @@ pub enum Counter {
     OldDataKept,
     /// Deleted values that damage had uncovered, and that the repair of the store has removed again.
     UncoveredValuesRemoved,
+    /// A client has removed one item from a cart, and got an acknowledgement.
+    ItemsRemoved,
+    /// Such an item was back in the union of a later get, although the get had seen the removal.
+    RemovalsUndone,
+    /// A get returned a version beside another one whose writer had seen it.
+    FalseConflicts,
+    /// A request or a response was lost, because a fault had cut the client off from the node.
+    ClientMessagesLost,
+    /// The judges have ruled on old writes, and the run has forgotten them.
+    Checkpoints,
 }
 
 impl Counter {

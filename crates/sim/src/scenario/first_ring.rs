@@ -2,22 +2,27 @@
 //!
 //! Scripted scenarios name nodes and keys, so they need to know the homes of a key. Therefore the founders take turns as
 //! the owners of the partitions, in every release. Changes of the members use the claim of the protocol core, and so do
-//! founders with zones or weights.
+//! founders with zones or weights. A scenario can also list the homes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
-use cartwheel_core::ring::{Partition, Ring, RingEpoch, RingError};
+use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
-use super::ClusterSpec;
+use super::{ClusterSpec, Scenario};
 
-impl ClusterSpec {
+impl Scenario {
     pub(crate) fn first_ring(&self) -> Result<Ring, RingError> {
-        let Self { nodes, partitions, n, .. } = *self;
+        let ClusterSpec { nodes, partitions, n, ref homes, old_ring, .. } = self.cluster;
+        if !homes.is_empty() {
+            let homes = homes.iter().cycle().take(partitions as usize).flatten();
+            let homes = homes.map(|home| NodeId((*home).into())).collect();
+            return Ring::from_homes(RingEpoch::FIRST, partitions, homes, None);
+        }
         let owners = owners(nodes.max(1), partitions);
         let ring = Ring::from_parts(RingEpoch::FIRST, owners, None)?;
-        if self.old_ring {
+        if old_ring {
             return Ok(ring);
         }
         let claimants: Vec<_> =
@@ -32,15 +37,53 @@ impl ClusterSpec {
 
     /// The result is empty in a cluster without zones and weights.
     pub(crate) fn founders_shares(&self) -> BTreeMap<NodeId, Share> {
-        let founders = (1..=self.nodes).filter(|_| self.zones > 0 || !self.weights.is_empty());
-        founders.map(|node| (NodeId(node.into()), self.share_of(node))).collect()
+        let cluster = &self.cluster;
+        let is_plain = cluster.zones == 0 && cluster.weights.is_empty() && self.zone.is_empty();
+        let founders = (1..=u64::from(cluster.nodes)).filter(|_| !is_plain);
+        founders.map(NodeId).zip(self.shares()).collect()
     }
 
-    /// Returns the share with which a founder or a spare node becomes a member. `node` is counted from 1.
-    pub(crate) fn share_of(&self, node: u32) -> Share {
-        let weight = self.weights.iter().cycle().nth(node as usize - 1).copied();
-        let zone = (node - 1).checked_rem(self.zones).map_or(0, |zone| zone + 1);
-        share(weight.unwrap_or(Share::default().weight), zone)
+    /// Returns the weight and the zone with which each founder and each spare node becomes a member.
+    pub fn shares(&self) -> Vec<Share> {
+        let (cluster, nodes) = (&self.cluster, self.cluster.nodes + self.cluster.spares);
+        let (listed, mut weights) = (self.assign(nodes, |zone| &zone.nodes), cluster.weights.iter().cycle());
+        let share_of = |node: u32| {
+            let zone = listed.get(node as usize).map(|zone| *zone as u32).or(node.checked_rem(cluster.zones));
+            share(*weights.next().unwrap_or(&Share::default().weight), zone.map_or(0, |zone| zone + 1))
+        };
+        (0..nodes).map(share_of).collect()
+    }
+}
+
+impl ClusterSpec {
+    pub(crate) fn check_homes(&self) -> Result<(), (String, String)> {
+        let wrong = |message: String| Err(("cluster.homes".to_owned(), message));
+        let Self { nodes, partitions, n, ref homes, .. } = *self;
+        let is_valid = |homes: &&Vec<u32>| {
+            let founders: BTreeSet<&u32> = homes.iter().filter(|home| (1..=nodes).contains(home)).collect();
+            founders.len() == homes.len() && homes.len() == usize::from(n)
+        };
+        if let Some(homes) = homes.iter().find(|homes| !is_valid(homes)) {
+            return wrong(format!("{homes:?}; allowed: {n} (cluster.n) different nodes of 1 to {nodes}"));
+        }
+        // The cluster would at once give such a member its share.
+        let listed: BTreeSet<&u32> = homes.iter().flatten().collect();
+        if let Some(node) = (1..=nodes).find(|node| !homes.is_empty() && !listed.contains(node)) {
+            return wrong(format!("node {node} is in no list; allowed: each founder in at least one"));
+        }
+        if homes.len() > partitions as usize {
+            return wrong(format!(
+                "{} lists; allowed: at most {partitions} (cluster.partitions)",
+                homes.len()
+            ));
+        }
+        let n_max = PREFERENCE_LIST_MAX.min(HOMES_MAX / partitions as usize);
+        if !homes.is_empty() && (self.old_ring || usize::from(n) > n_max) {
+            return wrong(format!(
+                "allowed only without `old_ring`, and with at most {n_max} homes in each list"
+            ));
+        }
+        Ok(())
     }
 }
 
@@ -69,6 +112,21 @@ fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
 mod tests {
     use super::*;
 
+    fn first_ring(cluster: ClusterSpec) -> Ring {
+        Scenario { cluster, zone: Vec::new(), ..crate::swarm::scenario(0) }.first_ring().unwrap()
+    }
+
+    #[test]
+    fn a_scenario_can_list_the_homes() {
+        let with = |homes| ClusterSpec { partitions: 8, n: 2, homes, ..ClusterSpec::of(4) };
+        let ring = first_ring(with(vec![vec![4, 1], vec![2, 3], vec![1, 2]]));
+        assert_eq!(ring.read_homes(Partition(7), 2), [NodeId(2), NodeId(3)]);
+        for wrong in [vec![1, 1], vec![1, 5], vec![1]] {
+            assert!(with(vec![wrong]).check_homes().is_err_and(|(_, why)| why.ends_with("nodes of 1 to 4")));
+        }
+        assert!(with(vec![vec![1, 2]; 9]).check_homes().is_err());
+    }
+
     #[test]
     fn founders_take_turns() {
         let names =
@@ -82,8 +140,8 @@ mod tests {
     fn the_kind_of_ring_does_not_change_preference_lists() {
         for nodes in 1..12 {
             let cluster = ClusterSpec { partitions: 32, ..ClusterSpec::of(nodes) };
-            let old = ClusterSpec { old_ring: true, ..cluster.clone() }.first_ring().unwrap();
-            let new = cluster.first_ring().unwrap();
+            let old = first_ring(ClusterSpec { old_ring: true, ..cluster.clone() });
+            let new = first_ring(cluster.clone());
             for partition in (0..32).map(Partition) {
                 let list =
                     |ring: &Ring| ring.partition_preference_list(partition, cluster.n).nodes().to_vec();

@@ -9,7 +9,7 @@ impl Scenario {
     /// Checks that the visits of a closed loop take some time. An error consists of the key and a message.
     pub(super) fn check_progress(&self) -> Result<(), (String, String)> {
         let ArrivalSpec::Closed { think } = &self.workload.arrivals else { return Ok(()) };
-        let mut latencies = vec![think, &self.network.latency, &self.disk.read];
+        let mut latencies = vec![think, self.network.client_latency(), &self.disk.read];
         if self.workload.has_writes() {
             latencies.extend([&self.disk.write, &self.disk.sync]);
         }

@@ -21,7 +21,7 @@ impl Scenario {
         let whole = table(&scenario);
         let defaults = self.default_values();
         let mut text = String::new();
-        for key in ["name", "about", "seed", "duration", "settle", "rest"] {
+        for key in ["name", "about", "seed", "duration", "settle", "rest", "judge_every"] {
             let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());
             if let Some(value) = seed.or_else(|| whole.get(key).map(ToString::to_string)) {
                 text += &format!("{key} = {value}\n");
@@ -36,7 +36,7 @@ impl Scenario {
             let Some(Value::Table(values)) = whole.get(section) else { continue };
             write_section(&mut text, section, values, &Table::new());
         }
-        for list in ["visit", "fault"] {
+        for list in ["zone", "visit", "fault"] {
             for entry in whole.get(list).and_then(Value::as_array).into_iter().flatten() {
                 write_entry(&mut text, list, entry);
             }

@@ -7,7 +7,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event as Core
 use super::event_seeds::{EventPlace, EventSeed, Subject};
 use super::workload::{NextStep, OutgoingRequest};
 use super::{Event, Simulator};
-use crate::scenario::Span;
+use crate::scenario::{Counter, Span};
 
 #[derive(Clone, Debug)]
 pub(super) struct Call {
@@ -34,11 +34,15 @@ pub(super) struct Call {
 impl Simulator<'_> {
     /// `None`: the connection breaks, which also takes a while to notice.
     pub(super) fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
-        let Some(&Call { seed, .. }) = self.calls.get(&call) else {
+        let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(&call) else {
             return self.on_final_read(call, result);
         };
         let seed = self.event_seeds.reply_seed(self.now, seed, u8::from(result.is_some()));
-        let at = self.now + self.scenario.network.latency.sample(&mut seed.draws());
+        if let [_, true] = self.network.cuts_off(client, node) {
+            return self.lose_client_message(call, expires_ns);
+        }
+        let [_, distance] = self.network.sites.round_trip(client, node as usize);
+        let at = self.now + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
         self.queue.push(at, Event::Response { call, result });
     }
 
@@ -46,7 +50,9 @@ impl Simulator<'_> {
         let call = self.next_call();
         let node = ask.node as u32;
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
-        let arrives_ns = self.now + self.scenario.network.latency.sample(&mut seed.draws());
+        let [distance, _] = self.network.sites.round_trip(client, ask.node);
+        let arrives_ns =
+            self.now + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
         let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
         self.calls.insert(
             call,
@@ -70,15 +76,39 @@ impl Simulator<'_> {
         if let Some(after) = ask.crash_after {
             self.schedule(after.ns(), Event::ClientCrash { call });
         }
+        if let [true, _] = self.network.cuts_off(client, node) {
+            return self.lose_client_message(call, expires_ns);
+        }
         self.queue.push(arrives_ns, Event::Request { node, request: Box::new(request) });
         if self.processes[node as usize].paused_until_ns > self.now {
             self.queue.push(expires_ns, Event::ClientTimeout { call });
         }
     }
 
+    /// The client notices nothing, and waits until its attempt expires. If its timeout is long, it gives up a usual timeout after
+    /// all faults have ended, as a connection does that has lost its packets.
+    fn lose_client_message(&mut self, call: CallId, expires_ns: u64) {
+        self.record(|recorder, _| recorder.record_lost_client_message(call));
+        self.count(Counter::ClientMessagesLost);
+        let latest_ns = self.call_expires_ns(self.scenario.duration.ns(), None);
+        self.queue.push(expires_ns.min(latest_ns).max(self.now), Event::ClientTimeout { call });
+    }
+
+    /// Removes a call whose client does not wait for the response. Its node may still work on it.
+    pub(super) fn abandon_call(&mut self, call: CallId) -> Option<usize> {
+        let Call { client, .. } = self.calls.remove(&call)?;
+        self.note_abandoned_attempt(client);
+        Some(client)
+    }
+
+    fn note_abandoned_attempt(&mut self, client: usize) {
+        let timeout_ns = self.clients.ask(client).timeout.map_or(0, Span::ns);
+        self.checkpoints.abandoned_ns_max = self.checkpoints.abandoned_ns_max.max(timeout_ns);
+    }
+
     /// After its restart, the client repeats the request.
     pub(super) fn crash_client(&mut self, call: CallId) {
-        let Some(Call { client, .. }) = self.calls.remove(&call) else { return };
+        let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
         let downtime = self.clients.on_crash(client);
         self.schedule(downtime, Event::ClientRestart { client });
@@ -97,6 +127,7 @@ impl Simulator<'_> {
                 call.ring = Some(status.cluster().ring.clone());
             }
         }
+        self.processes[node as usize].client_requests += 1;
         self.handle(node, Input::Client(request));
     }
 
@@ -130,7 +161,10 @@ impl Simulator<'_> {
         let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
         match &result {
             Some(Err(error)) => self.explain_failure(&call, Some(error)),
-            None if has_reached_node => self.explain_failure(&call, None),
+            None if has_reached_node => {
+                self.note_abandoned_attempt(client);
+                self.explain_failure(&call, None);
+            }
             _ => {}
         }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
@@ -141,6 +175,7 @@ impl Simulator<'_> {
     }
 
     pub(super) fn schedule_client(&mut self, client: usize, next: NextStep) {
+        self.measure_finished_request();
         match next {
             NextStep::Ask(ask) => self.send_request(client, ask),
             NextStep::Think(pause) => self.schedule(pause, Event::Visit { client }),

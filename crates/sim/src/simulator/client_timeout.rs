@@ -1,5 +1,5 @@
-//! Enforces the time limit of clients. Only a paused node can exceed it: any other node responds in time, or the
-//! connection breaks.
+//! Enforces the time limit of clients. Only a paused node or a lost message can exceed it: otherwise the node responds in time, or
+//! the connection breaks.
 
 use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
@@ -28,7 +28,7 @@ impl Simulator<'_> {
     /// Ends an attempt, unless the client has received the response. The node may carry out the request later, but the
     /// client ignores the response.
     pub(super) fn expire_call(&mut self, call: CallId) {
-        let Some(Call { client, .. }) = self.calls.remove(&call) else { return };
+        let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
         let timeout = ClientError::Timeout { needed: 1, got: 0 };
         let next = self.clients.on_response(client, self.now, Some(Err(timeout)), true);

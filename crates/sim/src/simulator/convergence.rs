@@ -30,6 +30,9 @@ impl Simulator<'_> {
         let cluster = &self.scenario.cluster;
         let needs_reads = cluster.read_repair && !cluster.anti_entropy;
         let mut interval = CHECK_INTERVAL;
+        if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
+            self.meter.converged_ns = Some(self.now);
+        }
         if self.rest.has_begun() {
             self.continue_rest();
         } else if self.pending_work().next().is_none() {
@@ -48,9 +51,12 @@ impl Simulator<'_> {
     }
 
     pub(super) fn homes_agree(&self) -> bool {
+        !self.scenario.cluster.converges() || self.all_keys_agree()
+    }
+
+    fn all_keys_agree(&self) -> bool {
         let ring = self.latest_ring();
-        !self.scenario.cluster.converges()
-            || self.clients.keys().iter().all(|key| self.homes_agree_on(&ring, key))
+        self.clients.keys().iter().all(|key| self.homes_agree_on(&ring, key))
     }
 
     pub(super) fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {

@@ -209,6 +209,12 @@ impl Disk {
         self.records.keys()
     }
 
+    /// Returns the states that the disk holds, and the earlier ones that a loss in its journal would bring back.
+    pub fn states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
+        let earlier = self.log.recent().filter_map(|update| Some((&update.key, update.before.as_ref()?)));
+        self.records.iter().chain(earlier).map(|(key, record)| (key, &record.siblings))
+    }
+
     pub fn hints(&self) -> usize {
         self.hint_index.values().map(BTreeSet::len).sum()
     }

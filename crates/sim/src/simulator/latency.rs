@@ -8,6 +8,11 @@ use super::streams::Stream;
 use crate::scenario::latency::{Bucket, Latency};
 
 impl Latency {
+    /// Draws a duration, and adds one of `more`.
+    pub(crate) fn sample_with<R: Rng>(&self, more: Option<&Self>, stream: &mut Stream<R>) -> u64 {
+        self.sample(stream).saturating_add(more.map_or(0, |more| more.sample(stream)))
+    }
+
     /// The result is in nanoseconds.
     pub fn sample<R: Rng>(&self, stream: &mut Stream<R>) -> u64 {
         match self {

@@ -10,8 +10,8 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 
 use self::message_role::Role;
 use self::outages::LinkOutages;
-use self::pending_requests::PendingRequests;
-use crate::scenario::NetworkSpec;
+pub(super) use self::pending_requests::PendingRequests;
+use crate::scenario::{Latency, NetworkSpec, Sites};
 use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 use crate::views::trace::size;
@@ -20,8 +20,11 @@ use crate::views::trace::size;
 #[derive(Debug)]
 pub struct Network {
     spec: NetworkSpec,
+    /// The latencies of writes, acks, reads and responses.
+    wars: [Latency; 4],
+    pub sites: Sites,
     event_seeds: EventSeeds,
-    pending_requests: PendingRequests,
+    pending_requests: PendingRequests<EventSeed>,
     nodes: usize,
     /// For each link, the time at which it has transmitted all messages that were sent on it.
     free_at_ns: Vec<u64>,
@@ -51,9 +54,11 @@ pub enum LinkFault {
 }
 
 impl Network {
-    pub fn new(spec: NetworkSpec, nodes: usize, streams: Streams) -> Self {
+    pub fn new(spec: NetworkSpec, sites: Sites, nodes: usize, streams: Streams) -> Self {
         Self {
+            wars: spec.wars(),
             spec,
+            sites,
             event_seeds: EventSeeds::new(streams),
             pending_requests: PendingRequests::default(),
             nodes,
@@ -79,10 +84,12 @@ impl Network {
         self.sent += 1;
         let mut draws = self.seed(now_ns, (from, to), message).draws();
         // The same numbers are drawn with and without faults, so that they depend on the message alone.
-        let first = self.spec.latency.sample(&mut draws);
+        let (latency, distance) =
+            (self.latency_of(message), self.sites.between_nodes(from as usize, to as usize));
+        let first = latency.sample_with(distance, &mut draws);
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_doubled = draws.happens(self.spec.duplication.chance());
-        let second = if is_doubled { self.spec.latency.sample(&mut draws) } else { 0 };
+        let second = if is_doubled { latency.sample_with(distance, &mut draws) } else { 0 };
         let is_late = draws.happens(self.spec.reordering.chance());
         let late_by = if is_late { self.spec.reordering_delay.sample(&mut draws) } else { 0 };
         let draw = draws.unit();
@@ -107,6 +114,24 @@ impl Network {
         let first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
         self.outages.on_message(now_ns, (from, to), message, Some(first));
         [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
+    }
+
+    fn latency_of(&self, message: &Message) -> &Latency {
+        let Message::Replica(message) = message else { return &self.spec.latency };
+        let [write, ack, read, response] = &self.wars;
+        match message {
+            ReplicaMessage::Write { .. } | ReplicaMessage::Confirm { .. } => write,
+            ReplicaMessage::WriteReply { .. } | ReplicaMessage::Held { .. } => ack,
+            ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. } => read,
+            ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. } => response,
+        }
+    }
+
+    /// Returns whether a request of `client` to `node` is lost now, and whether a response is.
+    pub fn cuts_off(&self, client: usize, node: u32) -> [bool; 2] {
+        let Some(neighbour) = self.sites.neighbour(client).map(|node| node as u32) else { return [false; 2] };
+        [(neighbour, node), (node, neighbour)]
+            .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
     }
 
     /// Queues a message on a link with limited bandwidth. The function returns the time until it is transmitted, in
@@ -205,7 +230,7 @@ impl LinkFault {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario::{Latency, Probability, Span};
+    use crate::scenario::{Probability, Span};
     use cartwheel_core::id::OpId;
     use cartwheel_core::message::LivenessMessage;
 
@@ -219,7 +244,7 @@ mod tests {
             reordering_delay: Latency::Fixed { value: Span::from_ms(7) },
             ..NetworkSpec::default()
         };
-        Network::new(spec, 2, Streams::new(1))
+        Network::new(spec, Sites::default(), 2, Streams::new(1))
     }
 
     fn delays_ms(network: &mut Network, message: &Message) -> Vec<u64> {
@@ -261,7 +286,7 @@ mod tests {
             bandwidth_kib: 1,
             ..NetworkSpec::default()
         };
-        let mut network = Network::new(spec, 2, Streams::new(1));
+        let mut network = Network::new(spec, Sites::default(), 2, Streams::new(1));
         let transmission_ns = size(&PING) * 1_000 / 1_024;
         assert_eq!(delays_ms(&mut network, &PING), [1 + transmission_ns]);
         assert_eq!(delays_ms(&mut network, &PING), [1 + 2 * size(&PING) * 1_000 / 1_024], "behind the first");

@@ -69,7 +69,9 @@ impl Simulator<'_> {
     pub(super) fn request_membership_change(&mut self, origin: Origin, fault: &Fault) -> Strike {
         let node = fault.nodes()[0] - 1;
         let (counter, change) = match *fault {
-            Fault::Join { .. } => (Counter::Joins, Change::Join(self.scenario.cluster.share_of(node + 1))),
+            Fault::Join { .. } => {
+                (Counter::Joins, Change::Join(self.scenario.shares().swap_remove(node as usize)))
+            }
             Fault::Leave { .. } => (Counter::Leaves, Change::Leave),
             Fault::Reshare { weight, zone, .. } => (Counter::Reshares, Change::Reshare(share(weight, zone))),
             Fault::Replace { with, .. } => {

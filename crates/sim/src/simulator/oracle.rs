@@ -11,6 +11,7 @@ mod dots;
 mod durable;
 mod ending;
 mod findings;
+mod forgetting;
 mod handoff;
 mod hints;
 mod hints_suffice;
@@ -31,7 +32,6 @@ mod ring_converge;
 mod ring_steps;
 mod saved_state;
 mod siblings;
-mod stale_reads;
 #[cfg(test)]
 mod test_history;
 mod trees;
@@ -70,13 +70,13 @@ use self::once_per_request::OncePerRequestOracle;
 use self::overlap::OverlapOracle;
 use self::placement::PlacementOracle;
 use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
+use self::reaped_tombstones::ReapedTombstones;
 use self::recovery::RecoveryOracle;
 use self::regular_reads::RegularOracle;
 use self::ring_converge::RingConvergeOracle;
 use self::ring_steps::RingStepOracle;
 use self::saved_state::SavedStateOracle;
 use self::siblings::SiblingOracle;
-use self::stale_reads::StaleReads;
 use self::version_drops::VersionDrops;
 use crate::scenario::{Promise, Scenario};
 use crate::simulator::disk::Loss;
@@ -97,7 +97,6 @@ pub(crate) struct Oracle {
     known: NodeKnowledge,
     quorums: QuorumOracle,
     regular_reads: RegularOracle,
-    pub stale_reads: StaleReads,
     overlap: OverlapOracle,
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
@@ -105,7 +104,7 @@ pub(crate) struct Oracle {
     saved_state: SavedStateOracle,
     handoff: HandoffOracle,
     hints: HintOracle,
-    data_types: DataTypeOracle,
+    pub data_types: DataTypeOracle,
     pub siblings: SiblingOracle,
     pub undo: UndoOracle,
     listing: ListingOracle,
@@ -149,6 +148,10 @@ impl Oracle {
         }
     }
 
+    pub fn reaped_tombstones(&self) -> &ReapedTombstones {
+        &self.known.reaped_tombstones
+    }
+
     pub fn on_start(&mut self, node: u32, start: NodeStart) {
         self.dots.on_start(node + 1, start);
         self.once_per_request.on_start(node + 1);
@@ -161,7 +164,6 @@ impl Oracle {
         self.node_outages.on_stop(snapshot.at_ns, node);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
-        self.stale_reads.on_crash(id);
         self.overlap.on_crash(id);
         self.known.replica_requests.on_crash(id);
         self.contexts.on_crash(id);
@@ -254,7 +256,6 @@ impl Oracle {
                 self.contexts.on_request(node, request.call, &request.key);
                 if let ClientOp::Get(_) = &request.op {
                     self.regular_reads.on_get(snapshot.at_ns, node, request.call, &request.key);
-                    self.stale_reads.on_get((node, request.call), &request.key);
                     self.overlap.on_get(snapshot, node, request.call, &request.key);
                 } else {
                     self.once_per_request.on_client_request(node, id);
@@ -406,7 +407,6 @@ impl Oracle {
         self.quorums.on_get_response(snapshot, call, answer, findings);
         self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
         self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
-        self.stale_reads.on_get_response(snapshot.truth, call, answer, reaped);
         self.contexts.on_response(snapshot, call, answer, findings);
     }
 
@@ -429,7 +429,6 @@ impl Oracle {
         };
         self.regular_reads.on_put_acknowledged(snapshot, key, write, &by);
         self.overlap.on_put_acknowledged(snapshot, (node, *request), key, write, &by);
-        self.stale_reads.on_put_acknowledged(snapshot.truth, key, write);
         self.hints_suffice.on_put_acknowledged(snapshot, node, *since_ns, key, write);
         self.handoff.on_write_acknowledged(snapshot, key, write);
     }

@@ -5,7 +5,7 @@ mod judges;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use cartwheel_check::{Copies, Copy, DivergedKey, Outcome, Verdict};
+use cartwheel_check::{Copies, Copy, DivergedKey, History, Outcome, Verdict};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
@@ -43,6 +43,10 @@ impl Simulator<'_> {
             siblings_max: self.siblings_max,
             hints_left: self.hints_left(),
             unfinished,
+            measurements: self.measurements(),
+            acked_writes: self.checkpoints.acked_writes,
+            lost_writes: self.checkpoints.lost.count,
+            lost: self.checkpoints.lost.examples,
             counters: self.counters,
             timeline: self.timeline.finish(self.now),
             ..Report::default()
@@ -53,14 +57,11 @@ impl Simulator<'_> {
     /// Compares the disks with the writes of the clients, and completes the findings and the counters.
     fn check_disks(&mut self) -> Verdict {
         let undone = self.clients.undo(&self.undone_periods());
-        let history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
-        let mut verdict =
-            self.oracle.check_history(&history, &self.copies(self.scenario.cluster.converges()));
+        let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
+        // If the time to settle is up, a write whose client still waits may have replaced acknowledged ones.
+        self.clients.pending_writes().for_each(|write| history.record(write));
+        let mut verdict = self.check_history(&history, &self.copies(self.scenario.cluster.converges()));
         verdict.diverged = self.diverged_keys();
-        let replacement = |lost| self.oracle.version_drops.replacement(lost);
-        let one_value_since =
-            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
-        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
         let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
         for (counter, count) in [
             (Counter::MessagesLost, self.network.lost),
@@ -68,8 +69,7 @@ impl Simulator<'_> {
             (Counter::MessagesDelayed, self.network.delayed),
             (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
             (Counter::FalseSiblingsExplained, verdict.explained),
-            (Counter::Deletes, deletes.count() as u64),
-            (Counter::StaleReads, self.oracle.stale_reads.count),
+            (Counter::Deletes, deletes.count() as u64 + self.checkpoints.deletes),
         ] {
             if count > 0 {
                 self.counters.insert(counter, count);
@@ -78,6 +78,15 @@ impl Simulator<'_> {
         self.counters.extend(self.clients.counters());
         let ring = self.latest_ring();
         self.inform(|oracle, snapshot| oracle.finish(snapshot, &ring, &history, &verdict));
+        verdict
+    }
+
+    pub(super) fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let mut verdict = self.oracle.check_history(history, copies);
+        let replacement = |lost| self.oracle.version_drops.replacement(lost);
+        let one_value_since =
+            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
+        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
         verdict
     }
 
@@ -94,7 +103,7 @@ impl Simulator<'_> {
             .collect()
     }
 
-    fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
+    pub(super) fn undone_periods(&self) -> Vec<RangeInclusive<u64>> {
         self.rollbacks.iter().map(|rollback| rollback.copied_ns..=rollback.at_ns).collect()
     }
 

@@ -48,6 +48,9 @@ pub(crate) struct Process {
     pub copies: Vec<(u64, Disk)>,
     /// The last copy of the disk that was made while the node was stopped, with its time.
     pub stopped_copy: Option<(u64, Disk)>,
+    pub client_requests: u64,
+    /// The reads and updates of records while clients work.
+    pub disk_requests: u64,
     /// The queue of the disk, if the scenario simulates it as one device.
     pub(super) device: Device,
     /// The updates that the disk has yet to apply, in order.
@@ -78,13 +81,13 @@ fn classify(op: &StorageOp) -> (DiskWork, Subject) {
 }
 
 impl Process {
-    pub fn new(index: u32, scenario: &Scenario, ring: Ring, streams: Streams) -> Self {
+    pub fn new(index: u32, scenario: &Scenario, config: &Config, streams: Streams) -> Self {
         let mut clock = streams.stream(Component::Clock { node: index });
         let offset_max = scenario.clock.offset_max.ns() / 1_000;
         let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
         let mut store_ids = streams.stream(Component::Stores { node: index });
         Self {
-            config: config(index, scenario, ring),
+            config: Config { node: NodeId(u64::from(index) + 1), ..config.clone() },
             starts: 0,
             node: None,
             exists: index < scenario.cluster.nodes,
@@ -105,6 +108,8 @@ impl Process {
             disk_errors: DiskErrors::default(),
             copies: Vec::new(),
             stopped_copy: None,
+            client_requests: 0,
+            disk_requests: 0,
             device: Device::default(),
             queued_updates: VecDeque::new(),
             disk_free_at: 0,
@@ -140,6 +145,12 @@ impl Process {
         Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
     }
 
+    /// Returns the disk and all copies of it that a fault can put back.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        let copies = self.copies.iter().chain(&self.stopped_copy).map(|(_, copy)| copy);
+        self.exists.then_some(&self.disk).into_iter().chain(copies)
+    }
+
     pub fn wipe_disk(&mut self) {
         self.disk = self.new_disk();
     }
@@ -161,15 +172,17 @@ impl Process {
     }
 }
 
-fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
+/// Returns the settings of the first node. Those of the others differ only in the id.
+pub(super) fn config(scenario: &Scenario, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
     Config {
         founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
-        shares: cluster.founders_shares(),
+        shares: scenario.founders_shares(),
         n: cluster.n,
         r: cluster.r.0,
         w: cluster.w.0,
         policy: if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings },
+        read_policy: scenario.read_policy(),
         request_timeout: cluster.request_timeout.duration(),
         replica_timeout: cluster.replica_timeout.duration(),
         forward_timeout: cluster.replica_timeout.duration(),
@@ -198,7 +211,7 @@ fn config(index: u32, scenario: &Scenario, ring: Ring) -> Config {
             hints: cluster.hints,
         },
         flaw: scenario.flaw,
-        ..Config::new(NodeId(u64::from(index) + 1), ring)
+        ..Config::new(NodeId(1), ring)
     }
 }
 
@@ -227,6 +240,7 @@ impl Simulator<'_> {
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
         self.oracle.on_start(node, start);
+        self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
         let process = &mut self.processes[node as usize];
         let now = process.clock.read(self.now);
@@ -296,6 +310,9 @@ impl Simulator<'_> {
     /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
     #[inline(always)]
     pub(super) fn submit(&mut self, node: u32, request: StorageRequest) {
+        let is_counted =
+            matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. }) && self.is_fault_phase();
+        self.processes[node as usize].disk_requests += u64::from(is_counted);
         if let StorageOp::Apply { .. } = request.op {
             self.processes[node as usize].queued_updates.push_back(request.ticket);
         }
@@ -371,6 +388,7 @@ impl Simulator<'_> {
         })?;
         if let Ok(change) = &result {
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
+            self.note_stored_state(node, key, &change.siblings);
         }
         self.record(|recorder, snapshot| recorder.record_update(snapshot, node, key, update, &result));
         self.begin_sync(node);

@@ -1,5 +1,7 @@
 //! Records a run. The recorder draws no random numbers and schedules no events, so it does not change the run.
 
+mod parts;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use cartwheel_core::id::{CallId, NodeId};
@@ -9,11 +11,14 @@ use cartwheel_core::{Answer, ClientError, ClientRequest, Input, Key, Output};
 
 use super::oracle::ClusterSnapshot;
 use crate::scenario::Fault;
+use crate::views::report::Traffic;
 use crate::views::trace::describe::{self, Operations};
+use crate::views::trace::fields::{self, Fields};
 use crate::views::trace::recording::{
     Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace, Sample, Step,
     StepKind, StoredCounts,
 };
+use crate::views::trace::size;
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 
@@ -25,6 +30,7 @@ struct Call {
     /// The index of the request in [`Recording::requests`].
     request: usize,
     is_given_up: bool,
+    is_cut_off: bool,
 }
 
 #[derive(Debug, Default)]
@@ -36,6 +42,8 @@ pub(crate) struct Recorder {
     requests: BTreeMap<u128, usize>,
     ops: Operations,
     sampled_ns: Option<u64>,
+    /// The number of messages so far, including copies.
+    messages: usize,
 }
 
 impl Recorder {
@@ -85,12 +93,12 @@ impl Recorder {
     pub fn record_send(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        from: u32,
-        to: u32,
-        message: &Message,
+        (from, to): (u32, u32),
+        (traffic, message): (Traffic, &Message),
         arrivals: [Option<u64>; 2],
     ) {
-        let trace = self.ops.trace(message, snapshot.truth, from, to, snapshot.at_ns);
+        let mut trace = self.ops.trace(message, snapshot.truth, from, to, snapshot.at_ns);
+        trace.fields.extend([("purpose", traffic.name().into()), ("bytes", size(message).into())]);
         let original = self.recording.messages.len();
         let outcome = |due: Option<u64>| due.map_or(MessageOutcome::Lost, |_| MessageOutcome::UnderWay(due));
         let [first, second] = arrivals;
@@ -99,14 +107,22 @@ impl Recorder {
             copy_of: Some(original),
             ..trace.clone()
         });
-        self.recording.messages.push(MessageTrace { outcome: outcome(first), ..trace });
-        self.recording.messages.extend(copy);
+        self.add_messages([MessageTrace { outcome: outcome(first), ..trace }].into_iter().chain(copy));
         for (index, due) in (original..).zip(arrivals) {
             if let Some(due) = due {
                 self.under_way.entry((from, to, due)).or_default().push_back(index);
             }
         }
         self.message_step(snapshot.at_ns, Lane::Node(from), StepKind::Send, original);
+    }
+
+    fn add_messages(&mut self, copies: impl IntoIterator<Item = MessageTrace>) {
+        let number = self.messages;
+        for message in copies {
+            self.recording.messages.push(message);
+            self.recording.message_numbers.push(number);
+            self.messages += 1;
+        }
     }
 
     /// A node that is down misses the input.
@@ -120,6 +136,7 @@ impl Recorder {
                 if let Some(Call { request_message, .. }) = self.calls.get(&request.call).copied() {
                     self.recording.messages[request_message].outcome = MessageOutcome::Heard(at);
                     self.message_step(at, lane, StepKind::Receive, request_message);
+                    self.end_abandoned_call(request.call);
                 }
             }
             _ if is_up => {
@@ -175,7 +192,7 @@ impl Recorder {
             _ => {
                 let Some((what, keys, text)) = describe::output(output) else { return };
                 let step = self.step(at, lane, what);
-                (step.keys, step.text) = (keys, text);
+                (step.keys, step.text, step.fields) = (keys, text, fields::output(output));
             }
         }
     }
@@ -185,12 +202,12 @@ impl Recorder {
         &mut self,
         at: u64,
         lanes: (Lane, Lane),
-        text: (&'static str, String),
+        text: (&'static str, String, Fields),
         request: usize,
     ) -> usize {
         let message = self.recording.messages.len();
         let trace = self.recording.requests[request].message(at, lanes, text, MessageOutcome::UnderWay(None));
-        self.recording.messages.push(trace);
+        self.add_messages([trace]);
         self.message_step(at, lanes.0, StepKind::Send, message);
         message
     }
@@ -212,7 +229,14 @@ impl Recorder {
             ((Lane::Client(client), Lane::Node(node)), describe::request(request, snapshot.truth));
         let request_message = self.send_client_message(at, lanes, text, index);
         let (response_message, is_given_up) = (None, false);
-        let call = Call { client, request_message, response_message, request: index, is_given_up };
+        let call = Call {
+            client,
+            request_message,
+            response_message,
+            request: index,
+            is_given_up,
+            is_cut_off: false,
+        };
         self.calls.insert(request.call, call);
     }
 
@@ -223,6 +247,23 @@ impl Recorder {
         if let (MessageOutcome::UnderWay(_), to) = (message.outcome, message.to) {
             message.outcome = MessageOutcome::Unheard(snapshot.at_ns);
             self.message_step(snapshot.at_ns, to, StepKind::Unheard, request_message);
+        }
+        self.end_abandoned_call(call);
+    }
+
+    fn end_abandoned_call(&mut self, call: CallId) {
+        if self.calls.get(&call).is_some_and(|call| call.is_given_up) {
+            self.calls.remove(&call);
+        }
+    }
+
+    /// The request or the response of `call` is lost on its way, or the news that its connection has broken.
+    pub fn record_lost_client_message(&mut self, call: CallId) {
+        let Some(call) = self.calls.get_mut(&call) else { return };
+        call.is_cut_off = true;
+        let message = &mut self.recording.messages[call.response_message.unwrap_or(call.request_message)];
+        if let MessageOutcome::UnderWay(_) = message.outcome {
+            message.outcome = MessageOutcome::Lost;
         }
     }
 
@@ -239,11 +280,15 @@ impl Recorder {
     }
 
     fn give_up_call(&mut self, at: u64, call: CallId, outcome: &str, text: &str) {
-        let Some(call) = self.calls.get_mut(&call) else { return };
-        call.is_given_up = true;
-        let Call { client, response_message, request, .. } = *call;
-        if let Some(message) = response_message {
+        let Some(entry) = self.calls.get_mut(&call) else { return };
+        entry.is_given_up = true;
+        let Call { client, request_message, response_message, request, is_cut_off, .. } = *entry;
+        if let Some(message) = response_message.filter(|_| !is_cut_off) {
             self.recording.messages[message].outcome = MessageOutcome::Unheard(at);
+        }
+        // Only a request that is still under way has further steps.
+        if !matches!(self.recording.messages[request_message].outcome, MessageOutcome::UnderWay(_)) {
+            self.calls.remove(&call);
         }
         self.recording.requests[request].end_attempt(at, false, outcome.into());
         self.break_request(at, client, request, text);
@@ -297,6 +342,7 @@ impl Recorder {
         step.keys = vec![key.clone()];
         step.request = update.write().map(|write| write.request);
         (step.text, step.held) = (text, Some(StoredCounts { siblings, hints }));
+        step.fields = fields::update(update, result, snapshot.truth);
     }
 
     pub fn record_fault(&mut self, snapshot: &ClusterSnapshot<'_>, fault: &Fault) {
@@ -305,7 +351,8 @@ impl Recorder {
         let (at_ns, nodes) = (snapshot.at_ns, fault.nodes());
         let until_ns = at_ns.saturating_add(lasts);
         self.recording.faults.push(FaultTrace { text: text.clone(), at_ns, until_ns, nodes });
-        self.step(snapshot.at_ns, Lane::World, StepKind::Fault).text = text;
+        let step = self.step(snapshot.at_ns, Lane::World, StepKind::Fault);
+        (step.text, step.fields) = (text, fields::fault(fault));
     }
 
     pub fn record_end_of_faults(&mut self, snapshot: &ClusterSnapshot<'_>) {
@@ -319,7 +366,8 @@ impl Recorder {
         if let Some(down) = downs.rev().find(|down| down.node == node && down.until_ns.is_none()) {
             down.until_ns = Some(at);
         }
-        self.step(at, Lane::Node(node), StepKind::Up).text = format!("starts, boot {boot} of its disk");
+        let step = self.step(at, Lane::Node(node), StepKind::Up);
+        (step.text, step.fields) = (format!("starts, boot {boot} of its disk"), vec![("boot", boot.into())]);
     }
 
     pub fn record_stop(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {

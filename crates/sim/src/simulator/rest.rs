@@ -7,7 +7,8 @@
 mod final_reads;
 
 use cartwheel_core::id::{CallId, RequestId};
-use cartwheel_core::{ClientOp, ClientRequest, Input, ReadOptions};
+use cartwheel_core::read_policy::ReadPolicy;
+use cartwheel_core::{ClientOp, ClientRequest, Input, Quorum, ReadOptions};
 
 use self::final_reads::FinalReads;
 use super::Simulator;
@@ -79,16 +80,18 @@ impl Simulator<'_> {
     /// Each key is always read through the same node, as by a client that knows only one node.
     pub(super) fn read_keys(&mut self, count: u64) {
         let nodes = self.serving_nodes();
+        // A get repairs only the homes that it has asked.
+        let r =
+            if self.scenario.read_policy() == ReadPolicy::AllAtOnce { Quorum::Default } else { Quorum::All };
         for _ in 0..count {
             let key = self.rest.reads as usize % self.clients.keys().len();
             let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
             let call = self.next_call();
-            self.read_key(call, node, key, ReadOptions::default());
+            self.read_key(call, node, key, ReadOptions { r, ..ReadOptions::default() });
         }
     }
 
     fn read_key(&mut self, call: CallId, node: u32, key: usize, options: ReadOptions) {
-        self.oracle.stale_reads.are_clients_done = true;
         self.rest.reads += 1;
         // Request ids of clients never get this high.
         let request = RequestId(u128::MAX - u128::from(self.rest.reads));

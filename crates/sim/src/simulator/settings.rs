@@ -101,6 +101,7 @@ impl Simulator<'_> {
         self.fault_log.note(task.origin, strike);
         if strike.is_ok() {
             self.count(counter);
+            self.meter.spreading_since_ns.get_or_insert(self.now);
         }
     }
 }

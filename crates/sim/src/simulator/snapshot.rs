@@ -72,7 +72,7 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 }
 
 impl Simulator<'_> {
-    fn recorded(self) -> Self {
+    pub(super) fn recorded(self) -> Self {
         let (nodes, clients) = (self.processes.len() as u32, self.clients.clients() as u32);
         Self { recorder: Some(Box::new(Recorder::new(nodes, clients))), ..self }
     }

@@ -1,5 +1,6 @@
 //! Defines the report of a simulated run, and compares it with the expectations of the scenario.
 
+mod measurements;
 pub mod page;
 mod requests;
 mod text;
@@ -10,6 +11,7 @@ use cartwheel_check::{DivergedKey, Verdict};
 pub use cartwheel_check::{Exemption, Guarantee, Judgement, Ruling};
 use serde::{Deserialize, Deserializer, Serialize};
 
+pub use self::measurements::{Measurements, NodeLoad, Traffic};
 pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;
 pub use crate::scenario::{Counter, Promise};
@@ -84,6 +86,9 @@ pub struct Report {
     /// The share of requests that succeeded, between 0 and 1. Without requests, it is NaN, and `null` in JSON.
     #[serde(deserialize_with = "number_or_null")]
     pub availability: f64,
+    /// In JSON, its fields stand beside those of the report.
+    #[serde(flatten)]
+    pub measurements: Measurements,
     /// The largest number of versions that a get found.
     pub siblings_max: u32,
     pub counters: BTreeMap<Counter, u64>,
@@ -114,9 +119,10 @@ impl Report {
         let attempted = self.gets.attempted + self.puts.attempted;
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / attempted as f64;
-        self.acked_writes = verdict.acked_writes;
-        self.lost_writes = verdict.lost.len() as u64;
-        self.lost = verdict.lost.into_iter().take(Self::EXAMPLES_MAX).map(|lost| lost.why).collect();
+        self.acked_writes += verdict.acked_writes;
+        self.lost_writes += verdict.lost.len() as u64;
+        self.lost.extend(verdict.lost.into_iter().map(|lost| lost.why));
+        self.lost.truncate(Self::EXAMPLES_MAX);
         self.diverged_keys = verdict.diverged.len() as u64;
         self.diverged = verdict.diverged.into_iter().take(Self::EXAMPLES_MAX).collect();
         let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
@@ -178,6 +184,12 @@ impl Report {
             ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
         });
         lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
+    }
+
+    /// Returns the share of requests that succeeded without a retry, between 0 and 1. Without requests, it is NaN.
+    pub fn first_attempt_availability(&self) -> f64 {
+        let Measurements { gets_first_attempt, puts_first_attempt, .. } = self.measurements;
+        (gets_first_attempt + puts_first_attempt) as f64 / (self.gets.attempted + self.puts.attempted) as f64
     }
 
     /// Returns 0 if the event never happened.

@@ -3,6 +3,7 @@
 mod chrome;
 mod datatype;
 pub(crate) mod describe;
+pub(crate) mod fields;
 mod format;
 mod jsonl;
 mod merge;
@@ -17,7 +18,7 @@ pub use describe::text_of;
 pub(crate) use describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };
-pub use format::{Format, UnknownFormat};
+pub use format::{Format, TraceWriter, UnknownFormat};
 pub use merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use recording::Recording;
 pub(crate) use recording::{

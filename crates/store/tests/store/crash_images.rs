@@ -90,6 +90,8 @@ fn try_images(
     if !has_strace() {
         return;
     }
+    // The log of a failed test says which damage the store has found.
+    _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
     let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |it| it.parse().expect("a number"));
     let mut last: Option<Image> = None;
     for round in 0..images.div_ceil(images_per_recording) {

@@ -157,3 +157,16 @@ fn has_record_after_restart(opened: OpenedStore, dir: &Path) -> bool {
     drop(opened);
     TestStore::start(open(dir)).read(&key("alice")).expect("readable").is_found()
 }
+
+#[test]
+fn a_first_start_that_has_crashed_is_no_loss_later() {
+    let dir = tempfile::tempdir().unwrap();
+    drop(open(dir.path()));
+    fs::remove_file(dir.path().join("boot")).expect("removed");
+    let opened = open(dir.path());
+    let id = opened.store;
+    let store = TestStore::start(opened);
+    store.save_cluster(save(cluster(3))).expect("kept");
+    store.close();
+    assert_eq!(open(dir.path()).store, id);
+}

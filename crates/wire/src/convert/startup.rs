@@ -1,5 +1,8 @@
+use std::time::Duration;
+
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Contact, Share};
+use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Boot, Config, RepairMechanisms};
@@ -26,17 +29,21 @@ convert! {
             hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
             handoff_interval, handoff_batch_max, reap_after, background_latency_target, background_window,
             background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
-            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing, flaw,
+            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing, flaw, read_policy,
         }} = {schema::Config {
             node, name, address, founders, ring, shares, n, r, w, policy,
             request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
             hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
             handoff_interval, handoff_batch_max, reap_after, background_latency_target, background_window,
             background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
-            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, not_healing: healing,
+            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, not_healing: healing, hedge_after,
         }}
         encode {
             _ = flaw;
+            let hedge_after = match read_policy {
+                ReadPolicy::Hedged { after } => Some(after.map_or(0, |after| after.as_nanos() as u64)),
+                _ => None,
+            };
             let share = |(node, share): (&NodeId, &Share)| {
                 schema::NodeShare { node: node.0, share: share.to_wire() }
             };
@@ -44,6 +51,8 @@ convert! {
         }
         decode {
             let flaw = None;
+            let hedged = |ns: u64| ReadPolicy::Hedged { after: (ns > 0).then(|| Duration::from_nanos(ns)) };
+            let read_policy = hedge_after.map_or(ReadPolicy::AllAtOnce, hedged);
             let share = |schema::NodeShare { node, share }| {
                 Ok((NodeId(node), Wire::from_wire(share, "share.share")?))
             };

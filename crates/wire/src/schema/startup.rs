@@ -44,6 +44,8 @@ schema! {
         digest_reply_bytes_min: optional uint64 = 36,
         background_pause_factor: uint32 = 37,
         data_type_bytes_max: optional uint64 = 40,
+        /// Gets are hedged after this time. With 0, the time follows the latencies.
+        hedge_after: optional uint64 = 41,
     }
 
     message NodeShare { node: fixed64 = 1, share: Option<Share> = 2 }

@@ -23,6 +23,7 @@ use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
     ReplicaError, ReplicaMessage,
 };
+use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::{Change as RecordChange, HintTotal, Record, UpdateError, WriteContent};
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion, StorageError, Ticket};
@@ -613,6 +614,8 @@ fn config(g: &mut Gen) -> Config {
         r: any_quorum(g),
         w: any_quorum(g),
         policy: *g.choose(&policies).expect("not empty"),
+        read_policy: option(g, |g| option(g, span).filter(|after| !after.is_zero()))
+            .map_or(ReadPolicy::AllAtOnce, |after| ReadPolicy::Hedged { after }),
         request_timeout: span(g),
         replica_timeout: span(g),
         forward_timeout: span(g),

@@ -125,6 +125,11 @@ impl Log {
         self.synced
     }
 
+    /// Returns the updates that are not in tables yet.
+    pub fn recent(&self) -> impl Iterator<Item = &LoggedUpdate> {
+        self.recent.iter()
+    }
+
     /// Returns the updates that are not durable, according to the disk.
     pub fn unsynced(&self) -> impl DoubleEndedIterator<Item = &LoggedUpdate> {
         self.recent.range(self.first_after(self.synced)..)

@@ -109,9 +109,20 @@ impl Simulator<'_> {
 
     /// Copies the disks of all running nodes, for faults that restore an old disk, and schedules the next copies.
     pub(in crate::simulator) fn copy_disks(&mut self) {
-        let now = self.now;
-        for process in self.processes.iter_mut().filter(|process| process.node.is_some()) {
-            process.copies.push((now, process.disk.snapshot()));
+        /// The nemesis needs younger copies. Damage can uncover versions of this age.
+        const KEPT_NS_MIN: u64 = 30_000_000_000;
+        let back = |fault: &Fault| match fault {
+            Fault::RestoreDisk { back, .. }
+            | Fault::StartCopy { back, .. }
+            | Fault::CopyBeside { back, .. }
+            | Fault::RestoreCluster { back, .. } => back.ns(),
+            _ => 0,
+        };
+        let (now, kept_ns) = (self.now, self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max));
+        for process in &mut self.processes {
+            process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
+            let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
+            process.copies.drain(..if process.exists { older.saturating_sub(1) } else { older });
         }
         if self.is_fault_phase() {
             self.queue.push(now + COPY_INTERVAL_NS, Event::CopyDisks);

@@ -203,6 +203,7 @@ impl Simulator<'_> {
     /// Reports that `node` has stopped, and breaks its connections.
     pub(super) fn finish_stop(&mut self, node: u32) {
         self.inform(|oracle, snapshot| oracle.on_crash(snapshot, node));
+        self.meter.on_stop(self.now, node);
         self.record(|recorder, snapshot| recorder.record_stop(snapshot, node));
         let broken = self.calls.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
         for call in broken.map(|(id, _)| *id).collect::<Vec<_>>() {

@@ -54,6 +54,10 @@ impl LinkOutages {
         }
     }
 
+    pub fn forget_before(&mut self, at_ns: u64) {
+        self.ended.retain(|outage| outage.until_ns >= at_ns);
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &LinkOutage> {
         self.ended.iter().chain(self.lasting.values().flatten())
     }

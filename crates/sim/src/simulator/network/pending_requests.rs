@@ -1,35 +1,40 @@
-//! Remembers the requests between nodes, because the random numbers of a reply are derived from its request.
+//! Remembers the requests between nodes, because a reply has the purpose of its request, and derives its random numbers from it.
 
 use cartwheel_core::id::OpId;
 
-use crate::simulator::event_seeds::EventSeed;
 use crate::simulator::lookup::Lookup;
 
 /// Requests that get no reply are forgotten after a while.
-#[derive(Debug, Default)]
-pub struct PendingRequests {
+#[derive(Debug)]
+pub struct PendingRequests<T> {
     rotated_ns: u64,
-    recent: Lookup<(u32, u32, OpId), EventSeed>,
-    old: Lookup<(u32, u32, OpId), EventSeed>,
+    recent: Lookup<(u32, u32, OpId), T>,
+    old: Lookup<(u32, u32, OpId), T>,
 }
 
-impl PendingRequests {
+impl<T> Default for PendingRequests<T> {
+    fn default() -> Self {
+        Self { rotated_ns: 0, recent: Lookup::default(), old: Lookup::default() }
+    }
+}
+
+impl<T: Copy> PendingRequests<T> {
     const KEPT_NS_MIN: u64 = 10_000_000_000;
 
-    pub fn add(&mut self, now_ns: u64, (from, to): (u32, u32), op: OpId, seed: EventSeed) {
+    pub fn add(&mut self, now_ns: u64, (from, to): (u32, u32), op: OpId, value: T) {
         if now_ns - self.rotated_ns >= Self::KEPT_NS_MIN {
             self.rotated_ns = now_ns;
             self.old = std::mem::take(&mut self.recent);
         }
-        self.recent.insert((from, to, op), seed);
+        self.recent.insert((from, to, op), value);
     }
 
-    /// Returns the seed of the request that `from` sent to `to`. Further replies may follow.
-    pub fn get(&self, (from, to): (u32, u32), op: OpId) -> Option<EventSeed> {
+    /// Returns the value of the request that `from` sent to `to`. Further replies may follow.
+    pub fn get(&self, (from, to): (u32, u32), op: OpId) -> Option<T> {
         self.recent.get(&(from, to, op)).or_else(|| self.old.get(&(from, to, op))).copied()
     }
 
-    pub fn remove(&mut self, (from, to): (u32, u32), op: OpId) -> Option<EventSeed> {
+    pub fn remove(&mut self, (from, to): (u32, u32), op: OpId) -> Option<T> {
         self.recent.remove(&(from, to, op)).or_else(|| self.old.remove(&(from, to, op)))
     }
 }
@@ -37,13 +42,13 @@ impl PendingRequests {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulator::event_seeds::{EventPlace, EventSeeds, Subject};
+    use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
     use crate::simulator::streams::Streams;
 
     #[test]
     fn requests_without_a_reply_are_forgotten() {
         let (mut requests, mut seeds) = (PendingRequests::default(), EventSeeds::new(Streams::new(1)));
-        let mut send = |requests: &mut PendingRequests, at_s: u64| {
+        let mut send = |requests: &mut PendingRequests<EventSeed>, at_s: u64| {
             let seed = seeds.seed(at_s * 1_000_000_000, EventPlace::Request { node: 1 }, Subject::NONE);
             requests.add(at_s * 1_000_000_000, (0, 1), OpId(at_s), seed);
             seed

@@ -126,11 +126,9 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state` themselves.
     pub fn superseded_by(&self, state: &Siblings) -> WriteSet {
-        let mut own = WriteSet::default();
+        let mut superseded = self.truth.known_in(state);
         let places = self.truth.of_siblings(state).filter_map(|write| self.truth.place(write));
-        places.for_each(|place| own.insert(place));
-        let mut superseded = WriteSet::default();
-        self.truth.known_in(state).without(&own).for_each(|place| superseded.insert(place));
+        places.for_each(|place| superseded.remove(place));
         superseded
     }
 

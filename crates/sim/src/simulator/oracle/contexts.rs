@@ -41,6 +41,13 @@ impl ContextOracle {
         self.calls.insert((node, call), key.clone());
     }
 
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        if let Some(of_key) = self.writes.get_mut(key) {
+            of_key.values_mut().for_each(|writes| writes.retain(|(.., place)| *place >= floor));
+            of_key.retain(|_, writes| !writes.is_empty());
+        }
+    }
+
     pub fn on_crash(&mut self, node: NodeId) {
         self.calls.retain(|(at, _), _| *at != node);
     }

@@ -9,6 +9,8 @@
 //!   had seen all dots under which it was added.
 //! - Register: the value is one that a client has assigned.
 
+mod forgetting;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;

@@ -50,6 +50,11 @@ impl DotOracle {
         self.starts.insert(node, start);
     }
 
+    /// If a forgotten dot is issued again, its counter is still wrong.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+        self.issued.retain(|_, (request, _)| !is_old(*request));
+    }
+
     pub fn on_dot_issued(&mut self, issued: IssuedDot<'_>, findings: &mut Findings) {
         findings.count(Promise::DotUnique, 1);
         findings.count(Promise::ClockMonotone, 1);

@@ -132,15 +132,22 @@ impl Oracle {
         for node in 0..snapshot.processes.len() as u32 {
             self.check_trees(snapshot, node, "at the end");
         }
-        let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
-        let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();
-        for (promise, cases, sentences) in [
-            (Promise::NoResurrect, replacing, &verdict.resurrected),
-            (Promise::SiblingBound, replacing, &verdict.false_siblings),
-            (Promise::RefusedNotDone, refused, &verdict.refused_but_done),
+        self.count_cases(history);
+        for (promise, sentences) in [
+            (Promise::NoResurrect, &verdict.resurrected),
+            (Promise::SiblingBound, &verdict.false_siblings),
+            (Promise::RefusedNotDone, &verdict.refused_but_done),
         ] {
-            self.findings.count(promise, cases);
             sentences.iter().for_each(|sentence| self.findings.add(promise, || sentence.clone()));
         }
+    }
+
+    /// Counts the writes of `history` as cases of the promises that the checker has checked for them.
+    pub fn count_cases(&mut self, history: &History) {
+        let replacing = history.acked().filter(|write| !write.seen.is_empty()).count();
+        let refused = history.writes().filter(|write| write.outcome == Outcome::Refused).count();
+        self.findings.count(Promise::NoResurrect, replacing);
+        self.findings.count(Promise::SiblingBound, replacing);
+        self.findings.count(Promise::RefusedNotDone, refused);
     }
 }

@@ -43,8 +43,15 @@ pub struct Removal<'a> {
 impl HandoffOracle {
     pub fn on_write_acknowledged(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, write: WriteId) {
         if let Some(place) = snapshot.truth.place(write) {
-            self.acked.entry(key.clone()).or_insert_with(|| (write, WriteSet::default())).1.insert(place);
+            let (latest, writes) =
+                self.acked.entry(key.clone()).or_insert_with(|| (write, WriteSet::default()));
+            *latest = write.max(*latest);
+            writes.insert(place);
         }
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        self.acked.get_mut(key).into_iter().for_each(|(_, writes)| writes.forget_before(floor));
     }
 
     pub fn acked(&self) -> impl Iterator<Item = (&Key, WriteId, &WriteSet)> {

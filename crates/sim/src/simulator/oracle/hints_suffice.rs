@@ -62,6 +62,12 @@ impl HintsSufficeOracle {
         }
     }
 
+    /// No disk holds a forgotten write any more, so a home that lacks it also lacks the later one that has replaced it.
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.running.retain(|put| keep(&put.write));
+        self.finished.retain(|(put, _)| keep(&put.write));
+    }
+
     pub fn on_hint_refused(&mut self, home: NodeId, key: &Key) {
         self.refused_hints.insert((home, key.clone()));
     }

@@ -10,7 +10,7 @@ use super::ClusterSnapshot;
 const SLOW_DISK_NS: u64 = 150_000_000;
 
 /// Nodes are counted from 0 here.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct NodeOutages {
     ended: Vec<Outage>,
     nodes: Vec<NodeState>,
@@ -85,8 +85,14 @@ impl NodeOutages {
         self.add(node, since_ns.filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
     }
 
-    pub fn finish(&mut self, at_ns: u64) -> Vec<Outage> {
-        (0..self.nodes.len() as u32).for_each(|node| self.replace(at_ns, node, NodeState::default()));
-        std::mem::take(&mut self.ended)
+    /// Returns all outages, as if those that last had ended at `at_ns`.
+    pub fn until(&self, at_ns: u64) -> Vec<Outage> {
+        let mut all = self.clone();
+        (0..self.nodes.len() as u32).for_each(|node| all.replace(at_ns, node, NodeState::default()));
+        all.ended
+    }
+
+    pub fn forget_before(&mut self, at_ns: u64) {
+        self.ended.retain(|outage| *outage.period.end() >= at_ns);
     }
 }

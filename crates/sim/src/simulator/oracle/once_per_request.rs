@@ -28,6 +28,8 @@ pub struct OncePerRequestOracle {
     dots_issued: BTreeMap<u32, u64>,
     /// The requests with several dots, each with whether its client had repeated it.
     done_twice: BTreeMap<RequestId, bool>,
+    /// The number of such requests that the oracle has forgotten.
+    done_twice_earlier: u64,
     by_clients: Lookup<(RequestId, NodeId), ()>,
     /// The nodes that may coordinate each request, with the number of times that clients or other nodes asked them to.
     times_asked: Lookup<(RequestId, NodeId), u64>,
@@ -127,7 +129,17 @@ impl OncePerRequestOracle {
     }
 
     pub fn done_twice_count(&self) -> u64 {
-        self.done_twice.len() as u64
+        self.done_twice.len() as u64 + self.done_twice_earlier
+    }
+
+    /// `may_be_held` returns whether a disk may still hold a version of a request.
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
+        self.dots.retain(|request, _| !is_old(*request));
+        self.by_clients.retain(|(request, _), ()| !is_old(*request));
+        self.times_asked.retain(|(request, _), _| !is_old(*request));
+        let forgotten =
+            self.done_twice.extract_if(.., |request, _| is_old(*request) && !may_be_held(*request));
+        self.done_twice_earlier += forgotten.count() as u64;
     }
 }
 

@@ -87,7 +87,7 @@ impl OverlapOracle {
             let by_homes = vec![WriteSet::default(); usize::from(n) + 1];
             *acked = AckedWrites { n, by_homes, ..AckedWrites::default() };
         }
-        acked.example = Some(write);
+        acked.example = acked.example.max(Some(write));
         acked.by_homes[homes.min(usize::from(n))].insert(place);
     }
 
@@ -173,6 +173,16 @@ impl OverlapOracle {
             self.is_contested = false;
             self.exempt(Exemption::RivalRings, |_| true);
         }
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        if let Some(AckedWrites { by_homes, exempt, .. }) = self.acked.get_mut(key).map(Arc::make_mut) {
+            by_homes.iter_mut().chain(exempt.values_mut()).for_each(|writes| writes.forget_before(floor));
+        }
+    }
+
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+        self.puts.retain(|(_, request), _| !is_old(*request));
     }
 
     pub fn on_crash(&mut self, node: NodeId) {

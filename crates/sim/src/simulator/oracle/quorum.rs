@@ -230,6 +230,12 @@ impl QuorumOracle {
         }
     }
 
+    pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool) {
+        self.first_received.retain(|request, _| !is_old(*request));
+        self.forwards.retain(|_, put| !is_old(put.request));
+        self.responses.retain(|request, _| !is_old(*request));
+    }
+
     pub fn on_crash(&mut self, node: NodeId) {
         self.puts.retain(|(at, _), _| *at != node);
         self.gets.retain(|(at, _), _| *at != node);

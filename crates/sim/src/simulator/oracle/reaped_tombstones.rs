@@ -39,6 +39,13 @@ impl ReapedTombstones {
         }
     }
 
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        if let Some(known) = self.keys.get_mut(key) {
+            known.optional_writes.forget_before(floor);
+            known.superseded.forget_before(floor);
+        }
+    }
+
     /// All nodes have old copies of their disks, which may be older than the deletes.
     pub fn on_rollback(&mut self) {
         for known in self.keys.values_mut() {

@@ -61,7 +61,7 @@ impl RegularOracle {
             });
             // A pending get keeps the set of writes that were acknowledged when it began.
             let acked = Arc::make_mut(&mut of_key[at].1);
-            acked.example = Some(write);
+            acked.example = acked.example.max(Some(write));
             acked.writes.insert(place);
         }
     }
@@ -113,6 +113,12 @@ impl RegularOracle {
                 forget(&mut get.acked);
             }
         });
+    }
+
+    pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        for (_, acked) in self.acked.get_mut(key).into_iter().flatten() {
+            Arc::make_mut(acked).writes.forget_before(floor);
+        }
     }
 
     pub fn on_crash(&mut self, node: NodeId) {

@@ -65,6 +65,11 @@ impl SiblingOracle {
         &self.forgotten
     }
 
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.forgotten.retain(&keep);
+        self.revived.retain(keep);
+    }
+
     pub fn may_return(&self, write: WriteId) -> bool {
         self.forgotten.contains(&write) || self.revived.contains(&write)
     }

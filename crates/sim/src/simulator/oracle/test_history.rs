@@ -8,7 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version};
 
 use super::{ClusterSnapshot, Rings};
-use crate::scenario::NetworkSpec;
+use crate::scenario::{NetworkSpec, Sites};
 use crate::simulator::network::Network;
 use crate::simulator::streams::Streams;
 use crate::simulator::workload::Truth;
@@ -40,7 +40,7 @@ pub struct TestHistory {
 impl TestHistory {
     pub fn new(nodes: u64) -> Self {
         let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-        let network = Network::new(NetworkSpec::default(), nodes as usize, Streams::new(1));
+        let network = Network::new(NetworkSpec::default(), Sites::default(), nodes as usize, Streams::new(1));
         Self { rings: Rings::new(Ring::new(&members, 8, 3).unwrap()), truth: Truth::default(), network }
     }
 

@@ -73,6 +73,11 @@ impl VersionDrops {
         }
     }
 
+    pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
+        self.justified.retain(|write, _| keep(write));
+        self.unjustified.retain(|write, _| keep(write));
+    }
+
     /// Explains how `lost` was lost, as the end of a sentence that starts with the write, if any drop explains it.
     pub fn explain(&self, lost: WriteId) -> Option<String> {
         let (current, unjustified) = self.find_unjustified(lost)?;

@@ -1,7 +1,7 @@
 //! Gives the judges of the guarantees what they may see of a simulated run: the requests, the faults and the final reads.
 
 use cartwheel_check::{
-    Delays, Exemption, Failure, Judgement, KeyKind, Observations, Outage, Part, judge_guarantees,
+    Delays, Exemption, Failure, Judgement, KeyHistory, KeyKind, Observations, Outage, Part, judge_guarantees,
 };
 use cartwheel_core::datatype::Refusal;
 use cartwheel_core::id::NodeId;
@@ -15,32 +15,48 @@ const WRITE_NS: u64 = 600_000_000;
 
 impl Simulator<'_> {
     pub(super) fn judge_guarantees(&mut self) -> Judgement {
-        let mut observations = Observations::default();
+        let mut observations = self.observations();
         observations.final_listings = self.final_listings();
+        let histories = self.clients.take_key_histories().into_iter().enumerate();
+        observations.keys = histories.map(|(key, history)| self.with_kind(key, history)).collect();
+        let mut judgement = judge_guarantees(&observations);
+        // The rulings on forgotten writes count on a final check of the writes that have replaced them.
+        let is_read = self.rest.final_reads.are_complete();
+        let mut earlier = std::mem::take(&mut self.checkpoints.judgement);
+        earlier.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
+        judgement.add(&earlier);
+        judgement
+    }
+
+    /// `key` is the index of the key if `history` has plain values.
+    pub(in crate::simulator) fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
+        if history.kind == KeyKind::Siblings
+            && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
+        {
+            history.kind = KeyKind::OneValue(period);
+        }
+        history
+    }
+
+    /// Returns the faults and their effects so far, without any requests.
+    pub(in crate::simulator) fn observations(&self) -> Observations {
+        let mut observations = Observations::default();
         observations.destroyed = self.oracle.destroyed_writes(&self.clients);
         observations.forgotten = self.oracle.siblings.forgotten().clone();
         observations.revived = self.oracle.siblings.revived.clone();
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.undone_periods();
         observations.delays = self.delays();
-        observations.outages = self.oracle.node_outages.finish(self.now);
+        observations.outages = self.oracle.node_outages.until(self.now);
         observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
             part: Part::Link(outage.link.0 + 1, outage.link.1 + 1),
             period: outage.from_ns..=outage.until_ns,
             is_total: outage.fault == Some(LinkFault::Cut),
         }));
-        observations.keys = self.clients.take_key_histories();
-        for (history, key) in observations.keys.iter_mut().zip(self.clients.keys()) {
-            if let (KeyKind::Siblings, Some(period)) =
-                (&history.kind, self.oracle.findings.one_value.period(key))
-            {
-                history.kind = KeyKind::OneValue(period);
-            }
-        }
-        judge_guarantees(&observations)
+        observations
     }
 
-    fn delays(&self) -> Delays {
+    pub(in crate::simulator) fn delays(&self) -> Delays {
         let cluster = &self.scenario.cluster;
         Delays {
             write_ns: WRITE_NS,

@@ -6,6 +6,7 @@ mod damage;
 mod listings;
 mod old_copies;
 mod one_value;
+mod places;
 mod properties;
 mod requests;
 mod resurrections;
@@ -81,6 +82,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     shapes::draw(stream, &mut scenario);
     draw_size_limits(stream, &mut scenario);
     requests::draw(stream, &mut scenario);
+    places::draw(stream, &mut scenario);
+    scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
     scenario
 }
 
@@ -92,6 +95,8 @@ fn without_faults(stream: &mut Stream) -> Scenario {
         duration: Span::from_ms(stream.between(5_000, 20_000)),
         settle: settle(&cluster),
         rest: Span::default(),
+        judge_every: Span::default(),
+        zone: Vec::new(),
         network: network(stream),
         disk: DiskSpec {
             sync: Latency::LogNormal { median: Span::from_us(stream.between(100, 20_000)), sigma: 0.7 },
@@ -111,6 +116,7 @@ fn without_faults(stream: &mut Stream) -> Scenario {
         museum: None,
         listing: None,
         flaw: None,
+        custom_read_policy: None,
         cluster,
     }
 }
@@ -274,7 +280,7 @@ fn network(stream: &mut Stream) -> NetworkSpec {
         latency: Latency::LogNormal { median, sigma: pick(stream, &[1, 5, 12]) as f64 / 10.0 },
         loss: Probability::new(loss).unwrap_or_default(),
         duplication: Probability::new(duplication).unwrap_or_default(),
-        bandwidth_kib: 0,
+        ..NetworkSpec::default()
     }
 }
 

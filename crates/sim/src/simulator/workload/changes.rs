@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_check::KeyKind;
 use cartwheel_core::Answer;
 use cartwheel_core::datatype::{
-    DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Op, SetOp, State,
+    DataType, Field, FieldKind, FieldOp, FieldValue, MapOp, MergedValue, Op, Register, SetOp, State,
 };
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
@@ -87,6 +87,11 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     }
 }
 
+/// Returns an increment of the same counter as `op`.
+pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
+    if let Op::Counter(_) = op { Op::Counter(amount) } else { update(COUNTER, FieldOp::Counter(amount)) }
+}
+
 /// Returns the change that `request` makes after reading: it removes a part of the value, if there is any, or
 /// replaces the value of a register.
 pub(super) fn removal(of: TypeSpec, request: RequestId, read: &Answer) -> Option<(Op, Context)> {
@@ -162,9 +167,19 @@ pub fn elements<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'
     set.into_iter().flat_map(|set| set.elements())
 }
 
+/// Returns the value that clients get.
 pub fn register_value(value: &DataType, path: &Path) -> Option<Bytes> {
+    register(value, path)?.value().cloned()
+}
+
+/// Returns the values of all concurrent assignments.
+pub fn register_values<'a>(value: &'a DataType, path: &Path) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+    register(value, path).into_iter().flat_map(|register| register.0.values())
+}
+
+fn register<'a>(value: &'a DataType, path: &Path) -> Option<&'a Register> {
     let FieldValue::Register(register) = field_at(value, path, FieldKind::Register)? else { return None };
-    register.value().cloned()
+    Some(register)
 }
 
 /// Returns the field of a map, or of a map within it, that `path` leads to.

@@ -71,16 +71,22 @@ pub struct PendingRequest {
     pub key: usize,
     /// The arrival time of the visit, which may be earlier than the first attempt.
     pub began_ns: u64,
+    /// The time for which the client was down during the request.
+    pub down_ns: u64,
     /// No other request has this id. The nodes get `sent_id`, which other writes may have too.
     pub request: RequestId,
     pub sent_id: RequestId,
     /// The read is the second one of a delete without a context, for which one node with the key is enough.
     pub is_lenient: bool,
     pub attempts: u32,
+    /// The attempts after a crash or for a lenient read. They do not use up the retries.
+    pub repetitions: u32,
     /// The time at which the last attempt began.
     pub sent_ns: u64,
     pub timeout: Option<Span>,
     pub node: usize,
+    /// The node of the first attempt since the client's start, and the number of retries since.
+    pub route: (usize, usize),
     /// A node may have carried out a failed attempt.
     pub maybe_done: bool,
     pub action: Action,
@@ -88,6 +94,21 @@ pub struct PendingRequest {
     pub primary: Option<Quorum>,
     /// The crash that is planned for this request and has not happened yet.
     pub crash: Option<CrashSpec>,
+}
+
+/// A request that counts in the statistics has ended. Clients and nodes are counted from 0.
+#[derive(Debug)]
+pub struct FinishedRequest {
+    pub client: usize,
+    pub node: usize,
+    pub key: usize,
+    pub kind: &'static str,
+    pub start_ns: u64,
+    pub latency_us: u64,
+    pub attempts: u32,
+    pub outcome: &'static str,
+    pub write: Option<WriteId>,
+    pub answer: Option<Answer>,
 }
 
 /// The purpose of a request. After a read, `more` keys follow. `Changing` is for data types.

@@ -10,16 +10,17 @@ use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, Wr
 
 use super::arrivals::Arrivals;
 use super::changes::{self, Change};
-use super::client::{Action, Client, KeyView, NextStep, OutgoingRequest, PendingRequest, PendingWrite};
+use super::client::{Action, Client, FinishedRequest, KeyView, NextStep, OutgoingRequest, PendingRequest};
 use super::keyspace::Keyspace;
 use super::log::RequestLog;
+use super::removals::Removals;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
 use crate::scenario::{
-    Counter, KindSpec, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
+    Counter, KindSpec, RequestSpec, Scenario, Sites, Span, UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Streams};
-use crate::views::report::Requests;
+use crate::views::report::{Measurements, Requests};
 
 /// If a visit that only reads finds this many versions, it replaces them by one. Otherwise the versions of blind puts
 /// would accumulate.
@@ -31,15 +32,22 @@ pub struct Clients {
     pub(super) clients: Vec<Client>,
     pub(super) spec: WorkloadSpec,
     pub(super) nodes: usize,
+    pub(super) sites: Sites,
     /// The scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
+    /// Nobody will ask for the finished visits.
+    pub(crate) forgets_visits: bool,
     /// The unusual visits that the scenario lists or that have ended, by their time and client.
     pub(super) unusual_visits: BTreeMap<(Span, u32), UnusualVisit>,
     pub(super) truth: Truth,
     /// The puts that clients made without reading the key in the same visit, each with the time at which it began.
     pub(super) overwrites: BTreeMap<WriteId, u64>,
-    history: History,
+    pub(super) history: History,
+    pub(super) removals: Removals,
+    pub(crate) finished: Option<FinishedRequest>,
+    visits_ended: u64,
+    visits_succeeded: u64,
     pub(crate) log: RequestLog,
     /// The id under which the latest write was sent.
     last_write_id: Option<RequestId>,
@@ -49,6 +57,12 @@ pub struct Clients {
 }
 
 impl Clients {
+    /// Creates the clients of `scenario`, in their zones.
+    pub fn of(scenario: &Scenario, streams: Streams) -> Self {
+        let nodes = scenario.cluster.nodes as usize;
+        Self { sites: scenario.sites(), ..Self::new(&scenario.workload, &scenario.visit, nodes, streams) }
+    }
+
     /// If `script` is empty, the clients make random visits.
     pub fn new(spec: &WorkloadSpec, script: &[VisitSpec], nodes: usize, streams: Streams) -> Self {
         let keyspace = Keyspace::new(spec, streams);
@@ -89,7 +103,13 @@ impl Clients {
             spec: spec.clone(),
             nodes,
             scripted: !script.is_empty(),
+            sites: Sites::default(),
             finished_visits: Vec::new(),
+            forgets_visits: false,
+            removals: Removals::default(),
+            finished: None,
+            visits_ended: 0,
+            visits_succeeded: 0,
             truth: Truth::default(),
             overwrites: BTreeMap::new(),
             history: History::default(),
@@ -103,6 +123,10 @@ impl Clients {
     /// Returns all keys that clients may have written.
     pub fn keys(&self) -> &[Key] {
         self.keyspace.keys()
+    }
+
+    pub(crate) fn key_name(&self, key: usize) -> &str {
+        self.keyspace.name(key)
     }
 
     /// The other methods identify a client by an index below this number.
@@ -137,6 +161,7 @@ impl Clients {
     /// Records a read after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is counted from 0.
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
         self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
+        self.note_undone_removals(answer);
     }
 
     /// Records what the current attempt of a write would have needed. Call this before the client gets the error.
@@ -154,6 +179,17 @@ impl Clients {
         (self.gets.requests(), self.puts.requests())
     }
 
+    /// Returns the clients' share of the measurements.
+    pub(crate) fn measurements(&self) -> Measurements {
+        Measurements {
+            visits: self.visits_ended,
+            visits_succeeded: self.visits_succeeded,
+            gets_first_attempt: self.gets.first_attempt,
+            puts_first_attempt: self.puts.first_attempt,
+            ..Measurements::default()
+        }
+    }
+
     /// Returns the clients' share of the report's counters, such as missed visits.
     pub fn counters(&self) -> &BTreeMap<Counter, u64> {
         &self.counters
@@ -161,6 +197,17 @@ impl Clients {
 
     fn count(&mut self, counter: Counter) {
         *self.counters.entry(counter).or_default() += 1;
+    }
+
+    fn note_undone_removals(&mut self, read: &Answer) {
+        self.removals.on_read(&self.truth, &read.siblings);
+        self.count_removals();
+    }
+
+    fn count_removals(&mut self) {
+        let Removals { acknowledged, undone, .. } = self.removals;
+        let counts = [(Counter::ItemsRemoved, acknowledged), (Counter::RemovalsUndone, undone)];
+        self.counters.extend(counts.into_iter().filter(|(_, count)| *count > 0));
     }
 
     pub fn think(&mut self, client: usize, now_ns: u64) -> NextStep {
@@ -187,7 +234,7 @@ impl Clients {
     }
 
     pub fn waiting_since(&self, client: usize) -> Option<u64> {
-        self.clients[client].pending.as_ref().map(|pending| pending.began_ns)
+        self.clients[client].pending.as_ref().map(|pending| pending.began_ns + pending.down_ns)
     }
 
     /// Returns the first request of the visit.
@@ -237,7 +284,11 @@ impl Clients {
         self.start_request(client, key, (arrival_ns, now_ns), action, request)
     }
 
-    fn end_visit(&mut self, client: usize, now_ns: u64) -> NextStep {
+    fn end_visit(&mut self, client: usize, now_ns: u64, outcome: Result<(), ()>) -> NextStep {
+        if !self.clients[client].is_loading {
+            self.visits_ended += 1;
+            self.visits_succeeded += u64::from(outcome.is_ok());
+        }
         self.record_finished_visit(client);
         self.think(client, now_ns)
     }
@@ -288,13 +339,16 @@ impl Clients {
         state.pending = Some(PendingRequest {
             key,
             began_ns,
+            down_ns: 0,
             request,
             attempts: 1,
+            repetitions: 0,
             sent_ns,
             timeout,
             sent_id,
             is_lenient: false,
             node: node as usize - 1,
+            route: (node as usize - 1, 0),
             maybe_done: false,
             action,
             sloppy: !strict,
@@ -317,9 +371,11 @@ impl Clients {
         let Some(pending) = &mut state.pending else { return 0 };
         let Some(crash) = pending.crash.take() else { return 0 };
         pending.maybe_done = true;
+        pending.repetitions += 1;
         // The request does not last longer because its client is down.
-        pending.began_ns += crash.lasts.ns();
+        pending.down_ns += crash.lasts.ns();
         pending.node = crash.node as usize - 1;
+        pending.route = (pending.node, 0);
         pending.sent_ns += crash.after.ns() + crash.lasts.ns();
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
         self.truth.mark_repeated(pending.request);
@@ -361,13 +417,10 @@ impl Clients {
         result: Result<&Answer, &AttemptFailure>,
     ) -> NextStep {
         let Some(pending) = self.clients[client].pending.take() else { return NextStep::Rest };
-        let PendingRequest { key, request, action, .. } = pending;
-        let tally = if let Action::Reading { .. } = action { &mut self.gets } else { &mut self.puts };
-        match result {
-            _ if self.clients[client].is_loading => {}
-            Ok(_) => tally.record_success((now_ns - pending.began_ns) / 1_000),
-            Err(failure) => tally.record_failure(failure),
+        if !self.clients[client].is_loading {
+            self.finished = Some(self.tally(client, now_ns, &pending, result));
         }
+        let PendingRequest { key, request, action, .. } = pending;
         if let Ok(answer) = result {
             self.remember(client, key, answer);
             self.log.end_attempt(client, now_ns, Outcome::Acked);
@@ -376,29 +429,60 @@ impl Clients {
         self.log.end_write(client);
         match (action, result) {
             (Action::Reading { more }, Ok(read)) => {
+                self.note_undone_removals(read);
                 return self.continue_after_read(client, (key, pending.node), more, now_ns, read);
             }
             (Action::Reading { .. }, Err(_)) => {}
-            (Action::Writing(PendingWrite { id, value, seen, what }), _) => {
+            (Action::Writing(write), _) => {
+                self.truth.set_times(write.id, pending.began_ns, result.is_ok().then_some(now_ns));
                 let (outcome, acked_by) = match result {
                     Ok(answer) => {
-                        self.truth.mark_acknowledged(id);
+                        self.truth.mark_acknowledged(write.id);
+                        self.removals.on_acknowledged(write.id);
+                        self.count_removals();
                         (Outcome::Acked, answer.by.iter().map(ToString::to_string).collect())
                     }
                     Err(_) if pending.maybe_done => (Outcome::Unknown, Vec::new()),
                     Err(_) => (Outcome::Refused, Vec::new()),
                 };
-                let (client, key) = (client as u32 + 1, self.keyspace.name(key).to_owned());
-                let (seen, deletes, ended_ns) = (seen.writes, value == Value::Tombstone, now_ns);
-                let write = Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by };
-                self.history.record(write);
+                self.history
+                    .record(Operation { acked_by, ..self.operation(client, key, write, (outcome, now_ns)) });
             }
             (Action::Changing { op, context }, _) => {
                 let change = Change { key, request, op, context, is_acked: result.is_ok() };
                 self.truth.add_change(change, self.keyspace.keys()[key].clone());
             }
         }
-        self.end_visit(client, now_ns)
+        self.end_visit(client, now_ns, result.map(drop).map_err(drop))
+    }
+
+    fn tally(
+        &mut self,
+        client: usize,
+        now_ns: u64,
+        pending: &PendingRequest,
+        result: Result<&Answer, &AttemptFailure>,
+    ) -> FinishedRequest {
+        let (tally, kind, write) = match &pending.action {
+            Action::Reading { .. } => (&mut self.gets, "get", None),
+            Action::Writing(write) if write.value == Value::Tombstone => {
+                (&mut self.puts, "delete", Some(write.id))
+            }
+            Action::Writing(write) => (&mut self.puts, "put", Some(write.id)),
+            Action::Changing { .. } => (&mut self.puts, "update", None),
+        };
+        let PendingRequest { node, key, began_ns: start_ns, .. } = *pending;
+        let attempts = pending.attempts + pending.repetitions;
+        let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
+        let outcome = match result {
+            Ok(_) => {
+                tally.record_success(latency_us, attempts);
+                "ok"
+            }
+            Err(failure) => tally.record_failure(failure),
+        };
+        let answer = result.ok().cloned();
+        FinishedRequest { client, node, key, kind, start_ns, latency_us, attempts, outcome, write, answer }
     }
 
     /// Reads the next key, writes, or ends the visit.
@@ -422,13 +506,13 @@ impl Clients {
         if does == VisitAction::Read {
             let too_many = read.siblings.versions().len() >= VERSIONS_MAX && !self.scripted;
             if !too_many || self.clients[client].plan.as_ref().is_none_or(|plan| plan.reads > 1) {
-                return self.end_visit(client, now_ns);
+                return self.end_visit(client, now_ns, Ok(()));
             }
             self.choose_action(client, VisitAction::Add);
         }
         let is_blind_delete = self.is_blind_delete(client);
         if is_blind_delete && !read.siblings.is_found() {
-            return self.end_visit(client, now_ns);
+            return self.end_visit(client, now_ns, Ok(()));
         }
         let other = self.choose_other_read(client, key, (read, now_ns));
         let (read, read_ns) = other.as_ref().map_or((read, now_ns), |(read, at_ns)| (read, *at_ns));
@@ -436,7 +520,7 @@ impl Clients {
             KindSpec::DataTypes { of, .. } => {
                 let request = self.next_request(client);
                 let Some((op, context)) = changes::removal(of, request, read) else {
-                    return self.end_visit(client, now_ns);
+                    return self.end_visit(client, now_ns, Ok(()));
                 };
                 self.log.begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
                 Action::Changing { op, context: Some(context) }
@@ -454,9 +538,15 @@ impl Clients {
     fn on_failure(&mut self, client: usize, now_ns: u64, failure: &AttemptFailure) -> NextStep {
         let may_be_lenient = self.is_blind_delete(client)
             && matches!(failure, AttemptFailure::Error(ClientError::QuorumUnmet { got: 1.., .. }));
+        let Some((first, retries)) = self.clients[client].pending.as_ref().map(|pending| pending.route)
+        else {
+            return NextStep::Rest;
+        };
+        let next_node = self.node_of_retry(client, first, retries + 1);
         let Some(pending) = &mut self.clients[client].pending else { return NextStep::Rest };
         if may_be_lenient && !pending.is_lenient && matches!(pending.action, Action::Reading { .. }) {
             pending.is_lenient = true;
+            pending.repetitions += 1;
             return NextStep::Ask(self.ask(client));
         }
         pending.maybe_done |= failure.is_maybe_done();
@@ -472,7 +562,7 @@ impl Clients {
             self.truth.mark_repeated(pending.request);
         }
         pending.attempts += 1;
-        pending.node = (pending.node + 1) % self.nodes;
+        (pending.node, pending.route) = (next_node, (first, retries + 1));
         pending.sent_ns = now_ns;
         self.log.begin_attempt(client, pending.node, now_ns);
         NextStep::Ask(self.ask(client))

@@ -1,6 +1,6 @@
 //! Records what clients send and get, in the form that the judges of the guarantees read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
@@ -11,9 +11,9 @@ use cartwheel_core::datatype::{DataType, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Dot, Siblings};
 
-use super::Truth;
 use super::changes::{self, Effect, Path};
 use super::keyspace::Keyspace;
+use super::{Obsolete, Truth};
 use crate::scenario::KindSpec;
 
 #[derive(Debug)]
@@ -21,10 +21,11 @@ pub(crate) struct RequestLog {
     /// Each key has one history for each of `fields`, or a single one for plain values.
     histories: Vec<KeyHistory>,
     fields: Vec<(Path, KeyKind)>,
-    /// The history and the index of the write that each client waits for.
-    pending: BTreeMap<usize, (usize, usize)>,
+    /// The history and the id of the write that each client waits for.
+    pending: BTreeMap<usize, (usize, WriteId)>,
     /// The ground truth has no ids for the changes of data types.
     changes: BTreeMap<RequestId, WriteId>,
+    changes_begun: u64,
     assignments: BTreeMap<Bytes, WriteId>,
 }
 
@@ -46,6 +47,7 @@ impl RequestLog {
             fields,
             pending: BTreeMap::new(),
             changes: BTreeMap::new(),
+            changes_begun: 0,
             assignments: BTreeMap::new(),
         }
     }
@@ -77,7 +79,7 @@ impl RequestLog {
         seen: Vec<WriteId>,
     ) {
         let writes = &mut self.histories[history].writes;
-        self.pending.insert(client, (history, writes.len()));
+        self.pending.insert(client, (history, id));
         writes.push(Write { id, client: client as u32 + 1, change, seen, attempts: Vec::with_capacity(1) });
     }
 
@@ -91,7 +93,8 @@ impl RequestLog {
         read: Option<(&Siblings, u64)>,
     ) {
         let Some(effect) = changes::effect(op) else { return };
-        let id = WriteId(self.changes.len() as u64 + 1);
+        self.changes_begun += 1;
+        let id = WriteId(self.changes_begun);
         self.changes.insert(request, id);
         let value = read.and_then(|(state, _)| MergedValue::of_any(state));
         let mut seen = Vec::new();
@@ -121,8 +124,8 @@ impl RequestLog {
     }
 
     fn attempts(&mut self, client: usize) -> Option<&mut Vec<Attempt>> {
-        let (history, write) = *self.pending.get(&client)?;
-        Some(&mut self.histories[history].writes[write].attempts)
+        let (history, id) = *self.pending.get(&client)?;
+        Some(&mut self.histories[history].writes.iter_mut().rfind(|write| write.id == id)?.attempts)
     }
 
     /// This function and the next three do nothing while `client` reads. `node` is counted from 0.
@@ -167,25 +170,100 @@ impl RequestLog {
         ended_ns: u64,
         state: &Siblings,
     ) {
-        let read = |value| Read { node: node as u32 + 1, ended_ns, value };
+        let (node, first) = (node as u32 + 1, key * self.fields.len().max(1));
+        for (history, value) in (first..).zip(self.readings(truth, state)) {
+            self.histories[history].final_reads.push(Read { node, ended_ns, value });
+        }
+    }
+
+    /// Returns copies of the histories of `key`, with `state` as their final read.
+    pub fn histories_ending_with(
+        &self,
+        truth: &Truth,
+        key: usize,
+        ended_ns: u64,
+        state: &Siblings,
+    ) -> Vec<KeyHistory> {
+        let histories =
+            self.histories[key * self.fields.len().max(1)..].iter().zip(self.readings(truth, state));
+        let ending_with = |(history, value): (&KeyHistory, Reading)| {
+            let mut history = history.clone();
+            history.final_reads.push(Read { node: 1, ended_ns, value });
+            history
+        };
+        histories.map(ending_with).collect()
+    }
+
+    /// Returns what `state` shows for each history of its key.
+    fn readings(&self, truth: &Truth, state: &Siblings) -> Vec<Reading> {
         if self.fields.is_empty() {
-            return self.histories[key].final_reads.push(read(versions(truth, state)));
+            return vec![versions(truth, state)];
         }
         let value = MergedValue::of_any(state);
-        for (field, (path, kind)) in self.fields.iter().enumerate() {
-            let value = value.iter();
-            let reading = match kind {
-                KeyKind::Counter => {
-                    Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
+        let reading = |(path, kind): &(Path, KeyKind)| match (kind, value.iter()) {
+            (KeyKind::Counter, value) => {
+                Reading::Sum(value.map(|value| changes::counter_value(value, path)).sum())
+            }
+            (KeyKind::Set, value) => {
+                Reading::Elements(value.flat_map(|it| changes::elements(it, path)).map(text).collect())
+            }
+            (_, value) => {
+                Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
+            }
+        };
+        self.fields.iter().map(reading).collect()
+    }
+
+    /// Returns when the oldest attempt began that the judge of `Writable` has to look at.
+    pub fn first_failure_ns(&self) -> Option<u64> {
+        let attempts = self.histories.iter().flat_map(|it| &it.writes).flat_map(|write| &write.attempts);
+        let is_open = |attempt: &&Attempt| attempt.failure.is_some() || attempt.ended_ns == u64::MAX;
+        attempts.filter(is_open).map(|attempt| attempt.began_ns).min()
+    }
+
+    /// `truth` has already forgotten what is obsolete.
+    pub fn forget(&mut self, truth: &Truth, obsolete: &Obsolete) {
+        for key in obsolete.floors.keys() {
+            let KeyHistory { writes, reads, .. } = &mut self.histories[*key];
+            writes.retain(|write| !truth.is_forgotten(write.id));
+            reads.retain_mut(|read| {
+                let Reading::Versions(versions) = &mut read.value else { return true };
+                versions.retain(|(write, _)| !truth.is_forgotten(*write));
+                !versions.is_empty()
+            });
+        }
+        if !obsolete.changes.is_empty() {
+            self.forget_changes(obsolete);
+        }
+    }
+
+    fn forget_changes(&mut self, obsolete: &Obsolete) {
+        let ids: BTreeSet<WriteId> =
+            obsolete.changes.iter().filter_map(|it| self.changes.remove(it)).collect();
+        let sums: BTreeMap<WriteId, i64> = obsolete
+            .sums
+            .iter()
+            .filter_map(|(request, sum)| Some((self.change_of(*request)?, *sum)))
+            .collect();
+        self.assignments.retain(|_, id| !ids.contains(id));
+        let remembered: BTreeSet<WriteId> = self.changes.values().copied().collect();
+        for KeyHistory { writes, .. } in &mut self.histories {
+            // The judge takes an add for unseen if it began after the last read of a remove, so that remove must stay.
+            let mut last_reads: BTreeMap<&str, (u64, WriteId)> = BTreeMap::new();
+            for write in writes.iter().filter(|write| write.outcome() == Outcome::Acked) {
+                let Change::Remove { elements, read_ns } = &write.change else { continue };
+                for element in elements {
+                    let last = last_reads.entry(element).or_insert((*read_ns, write.id));
+                    *last = (*read_ns, write.id).max(*last);
                 }
-                KeyKind::Set => {
-                    Reading::Elements(value.flat_map(|it| changes::elements(it, path)).map(text).collect())
+            }
+            let needed: BTreeSet<WriteId> = last_reads.into_values().map(|(_, id)| id).collect();
+            writes.retain(|write| remembered.contains(&write.id) || needed.contains(&write.id));
+            for write in writes {
+                if let Some(sum) = sums.get(&write.id) {
+                    write.change = Change::Increment(*sum);
                 }
-                _ => {
-                    Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
-                }
-            };
-            self.histories[key * self.fields.len() + field].final_reads.push(read(reading));
+            }
         }
     }
 }

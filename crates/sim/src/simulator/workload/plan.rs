@@ -5,6 +5,7 @@ use super::contexts::happens;
 use crate::scenario::{
     ContextSpec, CrashSpec, Latency, RequestSpec, Span, UnusualVisit, VisitAction, VisitSpec,
 };
+use crate::simulator::streams::Stream;
 
 /// The time between a request and the crash of its client, if the client crashes.
 const CRASH_AFTER: Latency = Latency::Exponential { min: Span::from_ns(0), mean: Span::from_ms(2) };
@@ -63,13 +64,18 @@ impl Clients {
         {
             return listed;
         }
-        let node = state.stream.index(self.nodes) as u32 + 1;
+        let near = self.sites.near_nodes(client);
+        let any_node = |stream: &mut Stream| match near {
+            [] => stream.index(self.nodes) as u32 + 1,
+            near => near[stream.index(near.len())] as u32 + 1,
+        };
+        let node = any_node(&mut state.stream);
         let strict = state.stream.happens(self.spec.strict.chance());
         let primary = state.stream.happens(self.spec.primary.chance());
         let crash = state.outages.happens(self.spec.crash.chance()).then(|| CrashSpec {
             after: Span::from_ns(CRASH_AFTER.sample(&mut state.outages)),
             lasts: Span::from_ns(self.spec.restart_after.sample(&mut state.outages)),
-            node: state.outages.index(self.nodes) as u32 + 1,
+            node: any_node(&mut state.outages),
         });
         let mix = &self.spec.requests;
         let timeout = mix.timeout.as_ref().map(|timeout| Span::from_ns(timeout.sample(&mut state.stream)));
@@ -84,6 +90,15 @@ impl Clients {
             *(if is_read { &mut plan.read } else { &mut plan.write }) = Some(drawn);
         }
         drawn
+    }
+
+    /// Returns the node for the next attempt of a request that `client` has first sent to `first`. The client goes through the nodes
+    /// in their order, those of its own zone before the others.
+    pub(super) fn node_of_retry(&self, client: usize, first: usize, retry: usize) -> usize {
+        let near = self.sites.near_nodes(client);
+        let mut nodes: Vec<usize> = (first..self.nodes).chain(0..first).collect();
+        nodes[1..].sort_by_key(|node| !near.contains(node));
+        nodes[retry % self.nodes]
     }
 
     /// Returns all visits that the clients have begun, in the form in which a scenario lists them.
@@ -111,8 +126,11 @@ impl Clients {
 
     pub(super) fn record_finished_visit(&mut self, client: usize) {
         let state = &mut self.clients[client];
-        self.finished_visits.extend(state.plan.take());
-        let unusual = std::mem::take(&mut state.unusual);
+        let (visit, unusual) = (state.plan.take(), std::mem::take(&mut state.unusual));
+        if self.forgets_visits {
+            return;
+        }
+        self.finished_visits.extend(visit);
         if !unusual.is_usual() {
             self.unusual_visits.insert((unusual.at, unusual.client), unusual);
         }

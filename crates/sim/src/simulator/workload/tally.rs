@@ -1,14 +1,18 @@
 //! Collects the statistics of one kind of requests.
 
+use std::collections::BTreeMap;
+
 use cartwheel_core::ClientError;
-use hdrhistogram::Histogram;
 
 use crate::views::report::{Failures, Quantiles, Requests};
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Tally {
     failed: Failures,
-    latency_us: Histogram<u64>,
+    /// The number of successful requests for each latency. A histogram would round, and its percentiles would differ from those of the
+    /// rows of the operations.
+    latencies_us: BTreeMap<u64, u64>,
+    pub first_attempt: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,42 +34,51 @@ impl AttemptFailure {
     }
 }
 
-impl Default for Tally {
-    fn default() -> Self {
-        // The histogram holds latencies of up to one hour, with three significant digits.
-        let latency_us = Histogram::new_with_bounds(1, 3_600_000_000, 3).expect("the bounds are valid");
-        Self { failed: Failures::default(), latency_us }
-    }
-}
-
 impl Tally {
-    pub fn record_success(&mut self, took_us: u64) {
-        self.latency_us.saturating_record(took_us);
+    pub fn record_success(&mut self, took_us: u64, attempts: u32) {
+        *self.latencies_us.entry(took_us).or_default() += 1;
+        self.first_attempt += u64::from(attempts == 1);
     }
 
-    /// `failure` is the reason why the last attempt failed, after which the client gave up.
-    pub fn record_failure(&mut self, failure: &AttemptFailure) {
+    /// `failure` is the reason why the last attempt failed, after which the client gave up. The function returns its name.
+    pub fn record_failure(&mut self, failure: &AttemptFailure) -> &'static str {
         let failed = &mut self.failed;
-        *match failure {
-            AttemptFailure::Unreachable => &mut failed.unreachable,
-            AttemptFailure::Disconnected => &mut failed.disconnected,
-            AttemptFailure::Error(ClientError::Timeout { .. }) => &mut failed.timeout,
-            AttemptFailure::Error(ClientError::QuorumUnmet { .. }) => &mut failed.quorum_unmet,
-            AttemptFailure::Error(ClientError::Overloaded { .. }) => &mut failed.overloaded,
-            AttemptFailure::Error(ClientError::StorageFailed) => &mut failed.storage_failed,
-            AttemptFailure::Error(ClientError::NotAMember) => &mut failed.not_a_member,
+        let (count, name) = match failure {
+            AttemptFailure::Unreachable => (&mut failed.unreachable, "unreachable"),
+            AttemptFailure::Disconnected => (&mut failed.disconnected, "disconnected"),
+            AttemptFailure::Error(ClientError::Timeout { .. }) => (&mut failed.timeout, "timeout"),
+            AttemptFailure::Error(ClientError::QuorumUnmet { .. }) => {
+                (&mut failed.quorum_unmet, "quorum_unmet")
+            }
+            AttemptFailure::Error(ClientError::Overloaded { .. }) => (&mut failed.overloaded, "overloaded"),
+            AttemptFailure::Error(ClientError::StorageFailed) => {
+                (&mut failed.storage_failed, "storage_failed")
+            }
+            AttemptFailure::Error(ClientError::NotAMember) => (&mut failed.not_a_member, "not_a_member"),
             AttemptFailure::Error(
                 ClientError::Invalid(_)
                 | ClientError::Unfit(_)
                 | ClientError::NoType
                 | ClientError::Refused(_)
                 | ClientError::SiblingsTooLarge { .. },
-            ) => &mut failed.refused,
-        } += 1;
+            ) => (&mut failed.refused, "refused"),
+        };
+        *count += 1;
+        name
     }
 
     pub fn requests(&self) -> Requests {
-        let (succeeded, latency) = (self.latency_us.len(), Quantiles::of(&self.latency_us));
+        let succeeded: u64 = self.latencies_us.values().sum();
+        let at = |per_mille: u64| {
+            let (rank, mut seen) = ((succeeded * per_mille).div_ceil(1_000), 0);
+            let reached = self.latencies_us.iter().find(|(_, count)| {
+                seen += **count;
+                seen >= rank
+            });
+            reached.map_or(0, |(us, _)| *us)
+        };
+        let [p50_us, p95_us, p99_us, p999_us, max_us] = [500, 950, 990, 999, 1_000].map(at);
+        let latency = Quantiles { p50_us, p95_us, p99_us, p999_us, max_us };
         Requests { attempted: self.failed.total() + succeeded, succeeded, latency, failed: self.failed }
     }
 }

@@ -1,6 +1,8 @@
 //! Records the ground truth: the writes that each writer had seen, whatever the clocks and versions of servers say.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod measures;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use cartwheel_check::WriteId;
@@ -8,17 +10,18 @@ use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Siblings, Value, Version};
 
-use super::changes::Change;
-use super::write_id;
+use super::changes::{Change, with_amount};
+use super::{Obsolete, WriteSet, write_id};
 use crate::simulator::lookup::Lookup;
 
-/// All writes that clients have begun.
+/// The writes that clients have begun, unless the run has forgotten them.
 #[derive(Debug, Default)]
 pub struct Truth {
-    /// The writes are sorted by id. The ids count from 1.
-    writes: Vec<WriteRecord>,
+    writes: Lookup<WriteId, WriteRecord>,
+    /// The ids count from 1.
+    last_id: u64,
     by_request: Lookup<RequestId, WriteId>,
-    writes_by_key: BTreeMap<usize, Vec<WriteId>>,
+    writes_by_key: BTreeMap<usize, KeyWrites>,
     /// The values come from real clients, so they contain no ids of writes.
     is_unknown: bool,
     /// The changes of data types, in the order in which they ended.
@@ -28,7 +31,15 @@ pub struct Truth {
     repeated: BTreeSet<RequestId>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
+struct KeyWrites {
+    /// The place of the first id.
+    first: usize,
+    ids: VecDeque<WriteId>,
+    acknowledged: WriteSet,
+}
+
+#[derive(Debug, Default)]
 struct WriteRecord {
     key: usize,
     /// The index of the write among the writes of its key.
@@ -43,63 +54,8 @@ struct WriteRecord {
     /// The index of this write among the acknowledged ones of its client and key. It is `None` until the
     /// acknowledgement.
     acknowledged: Option<usize>,
-}
-
-/// A set of writes of one key. Each write is represented by its index among the writes of the key.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WriteSet {
-    /// The first words of the bit set. Most keys have so few writes that their sets need no allocation.
-    first: [u64; WriteSet::FIRST_WORDS],
-    rest: Vec<u64>,
-}
-
-impl WriteSet {
-    const FIRST_WORDS: usize = 4;
-
-    /// `place` comes from [`Truth::place`].
-    pub fn insert(&mut self, place: usize) {
-        let bit = 1 << (place % 64);
-        let Some(word) = (place / 64).checked_sub(Self::FIRST_WORDS) else {
-            self.first[place / 64] |= bit;
-            return;
-        };
-        if self.rest.len() <= word {
-            self.rest.resize(word + 1, 0);
-        }
-        self.rest[word] |= bit;
-    }
-
-    pub fn contains(&self, place: usize) -> bool {
-        self.word(place / 64) >> (place % 64) & 1 == 1
-    }
-
-    /// `other` must belong to the same key.
-    pub fn join(&mut self, other: &Self) {
-        if self.rest.len() < other.rest.len() {
-            self.rest.resize(other.rest.len(), 0);
-        }
-        self.first.iter_mut().zip(&other.first).for_each(|(word, more)| *word |= more);
-        self.rest.iter_mut().zip(&other.rest).for_each(|(word, more)| *word |= more);
-    }
-
-    pub fn is_within(&self, other: &Self) -> bool {
-        self.words().all(|(at, word)| word & !other.word(at) == 0)
-    }
-
-    pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
-        let left = self.words().map(|(at, word)| (at, word & !other.word(at))).filter(|(_, word)| *word != 0);
-        left.flat_map(|(at, word)| {
-            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit)
-        })
-    }
-
-    fn word(&self, at: usize) -> u64 {
-        self.first.get(at).or_else(|| self.rest.get(at - Self::FIRST_WORDS)).copied().unwrap_or(0)
-    }
-
-    fn words(&self) -> impl Iterator<Item = (usize, u64)> {
-        self.first.iter().chain(&self.rest).copied().enumerate()
-    }
+    began_ns: u64,
+    acknowledged_ns: Option<u64>,
 }
 
 impl Truth {
@@ -122,39 +78,31 @@ impl Truth {
 
     /// Records a new write to `key`, whose client had seen `seen`. It returns the id of the write.
     pub fn begin(&mut self, key: usize, seen: &BTreeSet<WriteId>, deletes: bool) -> WriteId {
-        let id = WriteId(self.writes.len() as u64 + 1);
+        self.last_id += 1;
+        let (id, mut known_writes) = (WriteId(self.last_id), self.known_to(seen.iter().copied()));
         let of_key = self.writes_by_key.entry(key).or_default();
-        let place = of_key.len();
-        of_key.push(id);
-        let mut known_writes = self.known_to(seen.iter().copied());
+        let place = of_key.first + of_key.ids.len();
+        of_key.ids.push_back(id);
+        known_writes.forget_before(of_key.first);
         known_writes.insert(place);
-        let (request, client, follows, acknowledged) = (None, 0, 0, None);
-        self.writes.push(WriteRecord {
-            key,
-            place,
-            known_writes,
-            deletes,
-            request,
-            client,
-            follows,
-            acknowledged,
-        });
+        self.writes.insert(id, WriteRecord { key, place, known_writes, deletes, ..WriteRecord::default() });
         id
     }
 
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         let acknowledged = &self.acknowledged;
-        if let Some(record) = Self::index(write).and_then(|at| self.writes.get_mut(at)) {
+        if let Some(record) = self.writes.get_mut(&write) {
             record.client = client;
             record.follows = acknowledged.get(&(client, record.key)).copied().unwrap_or(0);
         }
     }
 
     pub fn mark_acknowledged(&mut self, write: WriteId) {
-        if let Some(record) = Self::index(write).and_then(|at| self.writes.get_mut(at)) {
+        if let Some(record) = self.writes.get_mut(&write) {
             let count = self.acknowledged.entry((record.client, record.key)).or_default();
             record.acknowledged = Some(*count);
             *count += 1;
+            self.writes_by_key.entry(record.key).or_default().acknowledged.insert(record.place);
         }
     }
 
@@ -176,7 +124,7 @@ impl Truth {
     /// `request` carries the write `id` in all its attempts.
     pub fn set_request(&mut self, id: WriteId, request: RequestId) {
         self.by_request.insert(request, id);
-        if let Some(record) = Self::index(id).and_then(|at| self.writes.get_mut(at)) {
+        if let Some(record) = self.writes.get_mut(&id) {
             record.request = Some(request);
         }
     }
@@ -235,7 +183,7 @@ impl Truth {
 
     /// Returns the write with the index `place` among the writes of the key of `other`.
     pub fn write_at(&self, other: WriteId, place: usize) -> Option<WriteId> {
-        self.writes_by_key.get(&self.get(other)?.key)?.get(place).copied()
+        self.writes_by_key.get(&self.get(other)?.key)?.at(place)
     }
 
     /// Returns `writes` and everything that their clients had seen.
@@ -258,11 +206,46 @@ impl Truth {
     }
 
     fn get(&self, id: WriteId) -> Option<&WriteRecord> {
-        self.writes.get(Self::index(id)?)
+        self.writes.get(&id)
     }
 
-    fn index(id: WriteId) -> Option<usize> {
-        usize::try_from(id.0.checked_sub(1)?).ok()
+    pub(crate) fn is_forgotten(&self, write: WriteId) -> bool {
+        (1..=self.last_id).contains(&write.0) && self.get(write).is_none()
+    }
+
+    pub(crate) fn is_obsolete(&self, write: WriteId, obsolete: &Obsolete) -> bool {
+        self.get(write).is_some_and(|it| obsolete.floors.get(&it.key).is_some_and(|floor| it.place < *floor))
+    }
+
+    /// `is_old` returns whether all nodes are done with a request.
+    pub(super) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {
+        for (key, floor) in &obsolete.floors {
+            let of_key = self.writes_by_key.entry(*key).or_default();
+            for id in of_key.ids.drain(..floor - of_key.first) {
+                self.writes.remove(&id).and_then(|write| self.by_request.remove(&write.request?));
+            }
+            of_key.first = *floor;
+            of_key.acknowledged.forget_before(*floor);
+            for id in &of_key.ids {
+                self.writes
+                    .get_mut(id)
+                    .into_iter()
+                    .for_each(|write| write.known_writes.forget_before(*floor));
+            }
+        }
+        self.repeated.retain(|request| !is_old(*request) || self.by_request.get(request).is_some());
+        self.changes.retain(|(change, _)| !obsolete.changes.contains(&change.request));
+        for (change, _) in &mut self.changes {
+            if let Some(sum) = obsolete.sums.get(&change.request) {
+                change.op = with_amount(&change.op, *sum);
+            }
+        }
+    }
+}
+
+impl KeyWrites {
+    fn at(&self, place: usize) -> Option<WriteId> {
+        self.ids.get(place.checked_sub(self.first)?).copied()
     }
 }
 
@@ -302,30 +285,5 @@ mod tests {
         assert!(!truth.follows(second, unanswered) && !truth.follows(other, first));
         truth.mark_acknowledged(second);
         assert!(!truth.follows(first, second));
-    }
-
-    #[test]
-    fn a_set_may_need_several_words() {
-        let mut set = WriteSet::default();
-        [0, 63, 64, 300].into_iter().for_each(|place| set.insert(place));
-        assert!(set.contains(300) && !set.contains(299) && !set.contains(1_000));
-        assert_eq!(set.without(&WriteSet::default()).collect::<Vec<_>>(), [0, 63, 64, 300]);
-    }
-
-    quickcheck::quickcheck! {
-        fn a_write_set_behaves_like_a_set_of_numbers(a: Vec<u16>, b: Vec<u16>) -> bool {
-            let [a, b] = [a, b].map(|places| places.iter().map(|place| usize::from(place % 600)).collect::<BTreeSet<_>>());
-            let set = |places: &BTreeSet<usize>| {
-                let mut set = WriteSet::default();
-                places.iter().for_each(|place| set.insert(*place));
-                set
-            };
-            let (ours, theirs, mut both) = (set(&a), set(&b), set(&a));
-            both.join(&theirs);
-            (0..700).all(|place| ours.contains(place) == a.contains(&place))
-                && ours.without(&theirs).eq(a.difference(&b).copied())
-                && (ours.is_within(&theirs), ours.is_within(&both)) == (a.is_subset(&b), true)
-                && both == set(&(&a | &b))
-        }
     }
 }

@@ -36,6 +36,10 @@ impl Items {
         self.0.len()
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = u64> {
+        self.0.iter().copied()
+    }
+
     pub fn nth(&self, place: usize) -> Option<u64> {
         self.0.get(place).copied()
     }

@@ -1,5 +1,6 @@
 //! Determines what a client writes after it has read a key.
 
+use cartwheel_check::WriteId;
 use cartwheel_core::Answer;
 use cartwheel_core::version::Value;
 
@@ -75,6 +76,7 @@ impl Clients {
         match items.nth(self.choose_item(client, drawn)) {
             Some(item) if removes => {
                 items.remove(item);
+                self.removals.begin(WriteId(new), item);
                 format!("removes item {item}")
             }
             _ => {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 
-use super::{Counter, Quantiles, Report, Requests, percent};
+use super::{Counter, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, percent};
 use crate::views::words::{join, seconds};
 
 impl fmt::Display for Report {
@@ -23,7 +23,7 @@ impl fmt::Display for Report {
                 "              {missed} visits never began, because their clients were busy until the end"
             )?;
         }
-        writeln!(f, "availability  {}", percent(self.availability))?;
+        self.write_availability(f)?;
         writeln!(f, "latency       {}", latency("get", &self.gets))?;
         writeln!(f, "              {}", latency("put", &self.puts))?;
         let count = |counter| self.count(counter);
@@ -45,6 +45,7 @@ impl fmt::Display for Report {
             count(Counter::Forwards),
             count(Counter::Suspicions)
         )?;
+        self.write_measurements(f)?;
         writeln!(f, "faults        {}", self.faults())?;
         for missed in &self.missed_faults {
             writeln!(f, "never struck  {missed}")?;
@@ -64,6 +65,66 @@ impl fmt::Display for Report {
 }
 
 impl Report {
+    fn write_availability(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "availability  {}", percent(self.availability))?;
+        let Measurements { visits, visits_succeeded, .. } = self.measurements;
+        if !self.availability.is_nan() {
+            let first = percent(self.first_attempt_availability());
+            write!(f, ", {first} at the first attempt; {visits_succeeded} of {visits} visits succeeded")?;
+        }
+        writeln!(f)
+    }
+
+    fn write_measurements(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (measured, count) = (&self.measurements, |counter| self.count(counter));
+        if !self.promises.contains_key(&Promise::Merged) {
+            let (stale, conflicts) = (count(Counter::StaleReads), count(Counter::FalseConflicts));
+            writeln!(f, "gets          {stale} were stale, {conflicts} showed a false conflict")?;
+        }
+        if count(Counter::ItemsRemoved) > 0 {
+            let (undone, removed) = (count(Counter::RemovalsUndone), count(Counter::ItemsRemoved));
+            writeln!(
+                f,
+                "removals      {undone} of {removed} removed items came back with a union of siblings"
+            )?;
+        }
+        if let Some(mean) = measured.clock_entries_mean {
+            writeln!(
+                f,
+                "vector clocks {mean:.1} entries on average, at most {}",
+                measured.clock_entries_max
+            )?;
+        }
+        let bytes = measured.bytes.iter().filter(|(_, bytes)| **bytes > 0);
+        let bytes = bytes.map(|(traffic, bytes)| {
+            format!("{} {}", bytes.div_ceil(1_000), traffic.name().replace('_', " "))
+        });
+        if self.bytes_received > 0 {
+            writeln!(f, "kB received   {}", join(bytes, ", "))?;
+        }
+        let range = |of: fn(&NodeLoad) -> u64| {
+            let counts = || measured.nodes.iter().filter(|node| node.is_member).map(of);
+            format!("{} to {}", counts().min().unwrap_or(0), counts().max().unwrap_or(0))
+        };
+        let (copies, clients, disk) =
+            (range(|it| it.copies), range(|it| it.client_requests), range(|it| it.disk_requests));
+        writeln!(
+            f,
+            "each node     {copies} copies, {clients} requests of clients, {disk} reads and updates"
+        )?;
+        let times = [
+            (measured.converge_us, "to converge"),
+            (measured.detect_first_us, "until a node suspects a stopped one"),
+            (measured.detect_all_us, "until all do"),
+            (measured.spread_us, "until all know new properties"),
+        ];
+        let times: Vec<String> = times
+            .iter()
+            .filter_map(|(us, what)| Some(format!("{} {what}", seconds((*us)? * 1_000))))
+            .collect();
+        if times.is_empty() { Ok(()) } else { writeln!(f, "times         {}", times.join(", ")) }
+    }
+
     fn write_oracles(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (kept, checked) =
             (self.kept_promises(), self.oracles.values().filter(|it| it.cases() > 0).count());

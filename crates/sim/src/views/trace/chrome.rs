@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use serde_json::{Value, json};
 
 use super::describe::request_name;
-use super::recording::{Lane, MessageOutcome, Recording, RequestTrace, Step, StepKind};
+use super::recording::{Lane, Recording, RequestTrace, Step, StepKind};
 use crate::views::words::join;
 
 /// Nodes are the processes from 1 on. Process 0 has a special meaning for the tools that read this format.
@@ -16,16 +16,22 @@ const WORLD_PID: u32 = 1_000_001;
 const CLIENTS_PID: u32 = 1_000_000;
 const SLICE_NS: u64 = 1_000;
 
-pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn begin(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "{{\"displayTimeUnit\": \"ms\", \"traceEvents\": [")?;
-    let mut events = Events { out, is_first: true };
-    names(recording, &mut events)?;
+    names(recording, &mut Events { out, is_first: true })
+}
+
+pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
+    let mut events = Events { out, is_first: false };
     slices(recording, &mut events)?;
     arrows(recording, &mut events)?;
     let mut requests = recording.requests.iter().filter(|trace| trace.has_succeeded().is_some());
     requests.try_for_each(|trace| request(recording, trace, &mut events))?;
     faults(recording, &mut events)?;
-    counters(recording, &mut events)?;
+    counters(recording, &mut events)
+}
+
+pub(super) fn finish(out: &mut dyn Write) -> io::Result<()> {
     writeln!(out, "\n]}}")
 }
 
@@ -85,7 +91,8 @@ fn slices(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
         let moments: Vec<&[&Step]> = steps.chunk_by(|one, other| one.at_ns == other.at_ns).collect();
         for (index, moment) in moments.iter().enumerate() {
             let at_ns = moment[0].at_ns;
-            let next_ns = moments.get(index + 1).map_or(u64::MAX, |next| next[0].at_ns);
+            let next_ns =
+                moments.get(index + 1).map_or(recording.end_ns.max(at_ns + 1), |next| next[0].at_ns);
             let texts: Vec<String> = moment.iter().map(|step| describe_step(recording, step)).collect();
             events.put(&json!({
                 "ph": "X", "pid": pid(lane), "tid": tid(lane), "cat": "step",
@@ -118,8 +125,12 @@ fn describe_step(recording: &Recording, step: &Step) -> String {
 
 /// Writes an arrow for each received message, from the slice of its sending to the slice of its arrival.
 fn arrows(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
-    for (id, message) in recording.messages.iter().enumerate() {
-        let MessageOutcome::Heard(heard_ns) = message.outcome else { continue };
+    for step in recording.steps.iter().filter(|step| step.what == StepKind::Receive) {
+        let Some((index, message)) = step.message.map(|index| (index, &recording.messages[index])) else {
+            continue;
+        };
+        let (id, heard_ns) =
+            (2 * recording.message_number(index) + usize::from(message.copy_of.is_some()), step.at_ns);
         let end = |ph: &str, lane: Lane, at_ns: u64| {
             json!({
                 "ph": ph, "bp": "e", "id": id, "cat": message.purpose.name(), "name": message.kind,

@@ -14,8 +14,9 @@ use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input,
 
 use serde_json::Value as Json;
 
-use super::datatype;
+use super::fields::Fields;
 use super::recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, StepKind};
+use super::{datatype, fields};
 use crate::scenario::Fault;
 use crate::simulator::message_role::{Role, classify};
 use crate::simulator::workload::Truth;
@@ -28,18 +29,27 @@ type Summary = (&'static str, Vec<Key>, String);
 
 /// The keys of the operations of each node. Replies do not contain the key.
 #[derive(Debug, Default)]
-pub(crate) struct Operations(BTreeMap<(u32, OpId), Key>);
+pub(crate) struct Operations(BTreeMap<(u32, OpId), (Key, u64)>);
 
 impl Operations {
+    /// Replies to requests that are older than half a minute get no key from now on.
+    pub fn forget_old(&mut self, now_ns: u64) {
+        if self.0.len() > 10_000 {
+            self.0.retain(|_, (_, sent_ns)| now_ns - *sent_ns < 30_000_000_000);
+        }
+    }
+
     /// Describes a message between nodes that was sent at `at`. A reply gets the key of its request.
     pub fn trace(&mut self, message: &Message, truth: &Truth, from: u32, to: u32, at: u64) -> MessageTrace {
         let (purpose, (kind, mut keys, text)) = summary(message, truth);
         if matches!(purpose, MessagePurpose::Replica | MessagePurpose::Forward) {
             match (classify(message).1, keys.first()) {
-                (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), key.clone()),
-                (Role::Request(op, _), None) => keys.extend(self.0.get(&(from, op)).cloned()),
+                (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), (key.clone(), at)),
+                (Role::Request(op, _), None) => {
+                    keys.extend(self.0.get(&(from, op)).map(|(key, _)| key.clone()))
+                }
                 (Role::PartialReply(op) | Role::FinalReply(op), _) => {
-                    keys.extend(self.0.get(&(to, op)).cloned());
+                    keys.extend(self.0.get(&(to, op)).map(|(key, _)| key.clone()));
                 }
                 (Role::OneWay, _) => {}
             }
@@ -51,7 +61,20 @@ impl Operations {
             _ => None,
         };
         let (from, to, outcome) = (Lane::Node(from), Lane::Node(to), MessageOutcome::UnderWay(None));
-        MessageTrace { from, to, kind, purpose, keys, request, text, sent_ns: at, outcome, copy_of: None }
+        let fields = fields::message(message, truth);
+        MessageTrace {
+            from,
+            to,
+            kind,
+            purpose,
+            keys,
+            request,
+            text,
+            fields,
+            sent_ns: at,
+            outcome,
+            copy_of: None,
+        }
     }
 }
 
@@ -99,8 +122,8 @@ pub fn text_of(bytes: &[u8]) -> Option<String> {
 }
 
 /// Describes a client's request: its kind, and its contents without the key.
-pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, String) {
-    match &request.op {
+pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, String, Fields) {
+    let (kind, text) = match &request.op {
         ClientOp::Get(_) => ("get", String::new()),
         ClientOp::Put { value: written, context, .. } => {
             let write =
@@ -109,18 +132,23 @@ pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, 
             ("put", format!("{write}{written}, having seen {{{seen}}}"))
         }
         ClientOp::Update { op, context, .. } => ("update", datatype::operation(op, context.as_ref())),
-    }
+    };
+    (kind, text, fields::request(request, truth))
 }
 
-pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> (&'static str, String) {
-    match result {
+pub(crate) fn response(
+    result: &Result<Answer, ClientError>,
+    truth: &Truth,
+) -> (&'static str, String, Fields) {
+    let (kind, text) = match result {
         Ok(answer) => {
             let (shown, by) = (siblings(&answer.siblings, truth), join(&answer.by, "+"));
             let dot = answer.dot.map(|dot| format!(", written as {dot}")).unwrap_or_default();
             ("answer", format!("{shown} by {by}{dot}"))
         }
         Err(error) => ("refusal", error.to_string()),
-    }
+    };
+    (kind, text, fields::response(result, truth))
 }
 
 fn action(update: &Update, truth: &Truth) -> String {

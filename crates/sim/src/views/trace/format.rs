@@ -43,11 +43,45 @@ impl Format {
 
 impl Recording {
     pub fn write(&self, format: Format, out: &mut dyn Write) -> io::Result<()> {
-        match format {
-            Format::JsonLines => jsonl::write(self, out),
-            Format::Chrome => chrome::write(self, out),
-            Format::Shiviz => shiviz::write(self, out),
+        let mut writer = TraceWriter::new(format);
+        writer.write(self, out)?;
+        writer.finish(out)
+    }
+}
+
+/// Writes the consecutive parts of a recording to one file.
+#[derive(Debug)]
+pub struct TraceWriter {
+    format: Format,
+    steps: usize,
+    has_begun: bool,
+    clocks: shiviz::Clocks,
+}
+
+impl TraceWriter {
+    pub fn new(format: Format) -> Self {
+        Self { format, steps: 0, has_begun: false, clocks: shiviz::Clocks::default() }
+    }
+
+    pub fn write(&mut self, part: &Recording, out: &mut dyn Write) -> io::Result<()> {
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        self.steps += part.steps();
+        match self.format {
+            Format::JsonLines => jsonl::write(part, self.steps - part.steps(), out),
+            Format::Chrome if is_first => chrome::begin(part, out).and_then(|()| chrome::write(part, out)),
+            Format::Chrome => chrome::write(part, out),
+            Format::Shiviz => shiviz::write(part, &mut self.clocks, out),
         }
+    }
+
+    /// Returns the number of steps in all parts so far.
+    pub fn steps(&self) -> usize {
+        self.steps
+    }
+
+    /// Call this after the last part.
+    pub fn finish(&self, out: &mut dyn Write) -> io::Result<()> {
+        if self.format == Format::Chrome { chrome::finish(out) } else { Ok(()) }
     }
 }
 

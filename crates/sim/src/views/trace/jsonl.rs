@@ -1,5 +1,6 @@
 //! Writes the format JSON Lines: one object for each step, in order. `docs/lab/inspecting.md` lists the fields.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use serde::Serialize;
@@ -36,10 +37,13 @@ struct Line<'a> {
     siblings: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hints: Option<u32>,
+    #[serde(flatten)]
+    fields: BTreeMap<&'static str, &'a serde_json::Value>,
 }
 
-pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
-    for (number, step) in recording.steps.iter().enumerate() {
+/// `steps_before` is the number of steps in the earlier parts.
+pub(super) fn write(recording: &Recording, steps_before: usize, out: &mut dyn Write) -> io::Result<()> {
+    for (number, step) in (steps_before..).zip(&recording.steps) {
         serde_json::to_writer(&mut *out, &line(recording, number, step))?;
         writeln!(out)?;
     }
@@ -50,12 +54,14 @@ fn line<'a>(recording: &'a Recording, number: usize, step: &'a Step) -> Line<'a>
     let message = step.message.map(|index| (index, &recording.messages[index]));
     let is_lost = |outcome| step.what == StepKind::Send && outcome == MessageOutcome::Lost;
     let mut keys: Vec<String> = step.keys.iter().map(ToString::to_string).collect();
+    let fields = step.fields.iter().chain(message.iter().flat_map(|(_, message)| &message.fields));
     Line {
+        fields: fields.filter(|(_, value)| !value.is_null()).map(|(name, value)| (*name, value)).collect(),
         time_ns: step.at_ns,
         seq: number + 1,
         node: recording.lane_name(step.lane),
         kind: step.what.name(),
-        message: message.map(|(index, message_trace)| message_trace.copy_of.unwrap_or(index)),
+        message: step.message.map(|index| recording.message_number(index)),
         from: message.map(|(_, message_trace)| recording.lane_name(message_trace.from)),
         to: message.map(|(_, message_trace)| recording.lane_name(message_trace.to)),
         says: message.map(|(_, message_trace)| message_trace.kind),

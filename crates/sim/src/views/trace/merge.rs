@@ -15,6 +15,7 @@ use cartwheel_core::{ClientReply, ClientRequest, Input, Key, Output};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::describe::{self, Operations};
+use super::fields;
 use super::recording::{
     Downtime, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace, Sample, Step, StepKind,
     StoredCounts,
@@ -189,7 +190,8 @@ impl TraceMerger {
             _ => {
                 let Some((what, keys, text)) = describe::output(output) else { return };
                 if self.is_shown(at_ns, &keys) || matches!(output, Output::StartOver { .. }) {
-                    self.add_step(at_ns, node, what, keys, text);
+                    let fields = fields::output(output);
+                    self.steps.push(Step { keys, text, fields, ..Step::new(at_ns, Lane::Node(node), what) });
                 }
             }
         }
@@ -212,8 +214,10 @@ impl TraceMerger {
             Err(error) => (format!("the disk fails: {error:?}"), None),
         };
         let request = update.write().map(|write| write.request);
+        let fields =
+            result.as_ref().map(|result| fields::update(&update, result, &self.truth)).unwrap_or_default();
         let step = Step::new(at, Lane::Node(node), StepKind::Store);
-        self.steps.push(Step { keys, request, text, held, ..step });
+        self.steps.push(Step { keys, request, text, held, fields, ..step });
     }
 
     /// Uses the time of arrival, because the time at which the client sent the request is not known.

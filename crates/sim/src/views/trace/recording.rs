@@ -6,6 +6,8 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::{ClientOp, ClientRequest, Key};
 use strum::{IntoStaticStr, VariantArray};
 
+use super::fields::Fields;
+
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]
 pub struct Recording {
@@ -17,6 +19,8 @@ pub struct Recording {
     /// The steps are ordered by time.
     pub(crate) steps: Vec<Step>,
     pub(crate) messages: Vec<MessageTrace>,
+    /// The number of each message in the whole run, if that is not its index. A copy has the number of its original.
+    pub(crate) message_numbers: Vec<usize>,
     pub(crate) requests: Vec<RequestTrace>,
     pub(crate) faults: Vec<FaultTrace>,
     pub(crate) downs: Vec<Downtime>,
@@ -31,6 +35,10 @@ pub struct Recording {
 impl Recording {
     pub fn steps(&self) -> usize {
         self.steps.len()
+    }
+
+    pub(crate) fn message_number(&self, index: usize) -> usize {
+        self.message_numbers.get(index).copied().or(self.messages[index].copy_of).unwrap_or(index)
     }
 
     /// Returns all lanes: the nodes, the clients, and the world if it has any steps.
@@ -92,12 +100,14 @@ pub(crate) struct Step {
     pub text: String,
     /// The counts after the step, if the step updated a record.
     pub held: Option<StoredCounts>,
+    /// Those of the message apply too.
+    pub fields: Fields,
 }
 
 impl Step {
     pub fn new(at_ns: u64, lane: Lane, what: StepKind) -> Self {
         let (message, keys, request, text, held) = (None, Vec::new(), None, String::new(), None);
-        Self { at_ns, lane, what, message, keys, request, text, held }
+        Self { at_ns, lane, what, message, keys, request, text, held, fields: Fields::new() }
     }
 }
 
@@ -153,6 +163,7 @@ pub(crate) struct MessageTrace {
     pub keys: Vec<Key>,
     pub request: Option<RequestId>,
     pub text: String,
+    pub fields: Fields,
     pub sent_ns: u64,
     pub outcome: MessageOutcome,
     /// The index of the original, if the network duplicated the message.
@@ -235,11 +246,11 @@ impl RequestTrace {
         &self,
         sent_ns: u64,
         (from, to): (Lane, Lane),
-        (kind, text): (&'static str, String),
+        (kind, text, fields): (&'static str, String, Fields),
         outcome: MessageOutcome,
     ) -> MessageTrace {
         let (purpose, keys, request) = (MessagePurpose::Client, vec![self.key.clone()], Some(self.request));
-        MessageTrace { from, to, kind, purpose, keys, request, text, sent_ns, outcome, copy_of: None }
+        MessageTrace { from, to, kind, purpose, keys, request, text, fields, sent_ns, outcome, copy_of: None }
     }
 
     /// Returns the time at which the last attempt ended. `None`: it is still running.

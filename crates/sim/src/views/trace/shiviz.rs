@@ -2,7 +2,7 @@
 //! event has the vector clock of its host. Every event of a host increments the host's own entry. When a host receives
 //! a message, it first merges the clock with which the message was sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use super::recording::{Lane, MessagePurpose, Recording, Step, StepKind};
@@ -13,13 +13,22 @@ pub const SHIVIZ_PARSER: &str = r"(?<host>\S+) (?<clock>\{.*\})\n(?<time>\S+) s 
 
 type Clock = BTreeMap<Lane, u64>;
 
-pub(super) fn write(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
-    let mut clocks: BTreeMap<Lane, Clock> = BTreeMap::new();
-    // Remember the clock with which each message was sent, by the index of its original.
-    let mut sent: BTreeMap<usize, Clock> = BTreeMap::new();
+#[derive(Debug, Default)]
+pub(super) struct Clocks {
+    of_hosts: BTreeMap<Lane, Clock>,
+    /// The clock with which each message was sent, by its number.
+    sent: BTreeMap<usize, Clock>,
+}
+
+pub(super) fn write(recording: &Recording, state: &mut Clocks, out: &mut dyn Write) -> io::Result<()> {
+    let Clocks { of_hosts: clocks, sent } = state;
+    // A part begins with the messages of earlier parts that may still arrive.
+    let numbers: BTreeSet<usize> =
+        (0..recording.messages.len()).map(|at| recording.message_number(at)).collect();
+    sent.retain(|number, _| numbers.contains(number));
     for step in recording.steps.iter().filter(|step| is_shown(recording, step)) {
         let clock = clocks.entry(step.lane).or_default();
-        let message = step.message.map(|index| recording.messages[index].copy_of.unwrap_or(index));
+        let message = step.message.map(|index| recording.message_number(index));
         if let (StepKind::Receive, Some(carried)) =
             (step.what, message.and_then(|message| sent.get(&message)))
         {

@@ -232,7 +232,13 @@ fn end_ns(fault: &Fault) -> u64 {
 /// Replaces the network, the disks and the clocks by perfect ones.
 fn simplify_environment(search: &mut Search<'_>) {
     let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
-    let changes: [&dyn Fn(&mut Scenario); 9] = [
+    let changes: [&dyn Fn(&mut Scenario); 11] = [
+        &|scenario| (scenario.zone, scenario.network.between_zones) = (Vec::new(), None),
+        &|scenario| {
+            let network = &mut scenario.network;
+            (network.write, network.ack, network.read, network.response, network.client) = Default::default();
+            network.published = None;
+        },
         &|scenario| {
             scenario.network = NetworkSpec { latency: fixed(1), ..NetworkSpec::default() };
             scenario.disk = DiskSpec::default();
@@ -398,7 +404,8 @@ fn rename_nodes(
 
 /// Returns the founders in the order of the preference list of `key`, homes first.
 fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
-    let ring = scenario.cluster.first_ring().ok()?;
+    scenario.check_zones().and_then(|()| scenario.cluster.check_homes()).ok()?;
+    let ring = scenario.first_ring().ok()?;
     let keyspace = Keyspace::new(&scenario.workload, Streams::new(0));
     let token = keyspace.keys().get(key as usize)?.token();
     Some(ring.preference_list(token, scenario.cluster.n).nodes().iter().map(|node| node.0 as u32).collect())
@@ -489,7 +496,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 
 fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
-    let settings: [&dyn Fn(&mut Scenario); 21] = [
+    let settings: [&dyn Fn(&mut Scenario); 24] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
@@ -497,6 +504,12 @@ fn reset_settings(search: &mut Search<'_>) {
         },
         &|scenario| scenario.cluster.old_ring = false,
         &|scenario| (scenario.cluster.zones, scenario.cluster.weights) = (0, Vec::new()),
+        &|scenario| scenario.cluster.homes.clear(),
+        &|scenario| {
+            (scenario.cluster.read_policy, scenario.cluster.hedge_after) =
+                (usual.read_policy, usual.hedge_after);
+        },
+        &|scenario| scenario.judge_every = Span::from_ms(10_000),
         &|scenario| scenario.rest = Span::default(),
         &|scenario| scenario.listing = None,
         &|scenario| scenario.workload.requests = RequestMix::default(),

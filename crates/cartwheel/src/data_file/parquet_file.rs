@@ -2,7 +2,7 @@
 //! metadata of the file.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io;
 use std::sync::Arc;
 
 use parquet::basic::{Compression, LogicalType, Repetition, Type as PhysicalType};
@@ -16,30 +16,52 @@ use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::record::Field;
 use parquet::schema::types::{Type, TypePtr};
 
-use super::frame::{Cell, Column, Frame, Kind};
+use super::frame::{Cell, Column, Frame, Kind, Metadata};
 
-/// The number is fixed, so that the same rows always give the same file.
-const ROW_GROUP_ROWS: usize = 65_536;
+/// The number is fixed, so that the same rows always give the same file. Only one group is in memory.
+const ROW_GROUP_ROWS: usize = 16_384;
 
-pub fn write(frame: &Frame, out: &mut (impl Write + Send)) -> io::Result<()> {
-    let metadata =
-        frame.metadata.iter().map(|(key, value)| KeyValue::new(key.clone(), value.clone())).collect();
-    let properties = WriterProperties::builder()
-        .set_compression(Compression::SNAPPY)
-        .set_key_value_metadata(Some(metadata))
-        .build();
-    let mut writer = SerializedFileWriter::new(out, schema(&frame.columns)?, Arc::new(properties))?;
-    for rows in frame.rows.chunks(ROW_GROUP_ROWS) {
-        let mut group = writer.next_row_group()?;
-        let mut index = 0;
+pub struct Writer {
+    file: SerializedFileWriter<File>,
+    rows: Vec<Vec<Cell>>,
+}
+
+impl Writer {
+    pub fn new(file: File, columns: &[Column], metadata: &Metadata) -> io::Result<Self> {
+        let metadata =
+            metadata.iter().map(|(key, value)| KeyValue::new(key.clone(), value.clone())).collect();
+        let properties = WriterProperties::builder()
+            .set_compression(Compression::SNAPPY)
+            .set_key_value_metadata(Some(metadata))
+            .build();
+        Ok(Self {
+            file: SerializedFileWriter::new(file, schema(columns)?, Arc::new(properties))?,
+            rows: Vec::new(),
+        })
+    }
+
+    pub fn push(&mut self, row: Vec<Cell>) -> io::Result<()> {
+        self.rows.push(row);
+        if self.rows.len() == ROW_GROUP_ROWS { self.write_group() } else { Ok(()) }
+    }
+
+    pub fn finish(mut self) -> io::Result<()> {
+        if !self.rows.is_empty() {
+            self.write_group()?;
+        }
+        Ok(self.file.close().map(drop)?)
+    }
+
+    fn write_group(&mut self) -> io::Result<()> {
+        let (mut group, mut index) = (self.file.next_row_group()?, 0);
         while let Some(column) = group.next_column()? {
-            write_column(column, rows.iter().map(|row| &row[index]))?;
+            write_column(column, self.rows.iter().map(|row| &row[index]))?;
             index += 1;
         }
         group.close()?;
+        self.rows.clear();
+        Ok(())
     }
-    writer.close()?;
-    Ok(())
 }
 
 fn schema(columns: &[Column]) -> Result<TypePtr, ParquetError> {

@@ -1,16 +1,26 @@
 //! The format is that of RFC 4180, with a header line.
 
-use std::io::{self, Read, Write};
+use std::fs::File;
+use std::io::{self, Read};
 
 use super::frame::{Cell, Column, Frame, Kind, Metadata, text};
 
-pub fn write(frame: &Frame, out: &mut impl Write) -> io::Result<()> {
-    let mut writer = csv::Writer::from_writer(out);
-    writer.write_record(frame.columns.iter().map(|column| &column.name))?;
-    for row in &frame.rows {
-        writer.write_record(row.iter().map(text))?;
+pub struct Writer(csv::Writer<File>);
+
+impl Writer {
+    pub fn new(file: File, columns: &[Column]) -> io::Result<Self> {
+        let mut writer = csv::Writer::from_writer(file);
+        writer.write_record(columns.iter().map(|column| &column.name))?;
+        Ok(Self(writer))
     }
-    writer.flush()
+
+    pub fn push(&mut self, row: &[Cell]) -> io::Result<()> {
+        Ok(self.0.write_record(row.iter().map(text))?)
+    }
+
+    pub fn finish(mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Returns a table whose cells are all text.

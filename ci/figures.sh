@@ -1,0 +1,11 @@
+#!/usr/bin/env bash
+# Draws the figures of the docs again, with the commands that their pages show.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+cargo build --release --locked
+cargo run --release --locked -p cartwheel-sim --example handoff_storm
+PATH=$(realpath "${CARGO_TARGET_DIR:-target}")/release:$PATH
+cd docs/figures
+awk '/^```/ { inside = /^```sh$/; next } inside' ../lab/claims.md | bash -ex
+cartwheel paper all --plot .

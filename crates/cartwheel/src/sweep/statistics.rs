@@ -1,0 +1,70 @@
+//! Estimates a mean from the runs of several seeds.
+
+use std::fmt;
+
+/// Student's t for an interval of 95 %, by the degrees of freedom from 1 on.
+const STUDENT: [f64; 9] = [12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Estimate {
+    pub mean: f64,
+    /// Half the width of the confidence interval of 95 %. One value has none.
+    pub margin: Option<f64>,
+}
+
+impl Estimate {
+    /// Returns `None` without values.
+    pub fn of(values: impl Iterator<Item = f64>) -> Option<Self> {
+        let values: Vec<f64> = values.collect();
+        let (freedom, count) = (values.len().checked_sub(1)?, values.len() as f64);
+        let mean = values.iter().sum::<f64>() / count;
+        let squares: f64 = values.iter().map(|value| (value - mean).powi(2)).sum();
+        let margin = (freedom > 0).then(|| student(freedom) * (squares / freedom as f64 / count).sqrt());
+        Some(Self { mean, margin })
+    }
+}
+
+/// Beyond the table, the expansion of Cornish and Fisher is right to three decimals.
+fn student(freedom: usize) -> f64 {
+    let inverse = 1.0 / freedom as f64;
+    let expansion = 1.95996 + inverse * (2.3723 + inverse * (2.8225 + inverse * 2.5558));
+    STUDENT.get(freedom - 1).copied().unwrap_or(expansion)
+}
+
+/// Writes two digits of the margin, and the mean to the same place. The flag `+` adds a sign.
+impl fmt::Display for Estimate {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // Equal values can leave a margin of rounding errors.
+        let margin = self.margin.map(|margin| if margin > self.mean.abs() * 1e-12 { margin } else { 0.0 });
+        let last_place = margin.filter(|margin| *margin > 0.0).unwrap_or(self.mean.abs() / 100.0);
+        let is_whole = last_place == 0.0 || (margin.unwrap_or(0.0) == 0.0 && self.mean.fract() == 0.0);
+        let decimals = if is_whole { 0 } else { (1.0 - last_place.log10().floor()).clamp(0.0, 9.0) as usize };
+        if f.sign_plus() {
+            write!(f, "{:+.decimals$}", self.mean)
+        } else {
+            write!(f, "{:.decimals$}", self.mean)
+        }?;
+        margin.map_or(Ok(()), |margin| write!(f, " ± {margin:.decimals$}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(values: &[f64]) -> String {
+        Estimate::of(values.iter().copied()).map(|estimate| format!("{estimate:+}")).unwrap_or_default()
+    }
+
+    #[test]
+    fn intervals_are_those_of_the_textbook() {
+        assert_eq!(shown(&[1.0, 2.0, 3.0, 4.0, 5.0]), "+3.0 ± 2.0");
+        assert_eq!(
+            [shown(&[]), shown(&[-0.123_456]), shown(&[7.0, 7.0]), shown(&[0.0, 0.0])],
+            ["", "-0.1235", "+7 ± 0", "+0 ± 0"]
+        );
+        for (freedom, published) in [(10, 2.228), (30, 2.042), (120, 1.980)] {
+            assert!((student(freedom) - published).abs() < 0.0006, "{freedom}");
+        }
+    }
+}

@@ -1,0 +1,203 @@
+//! Reproduces figure 8 of the Dynamo paper: how evenly three ways to partition the keys spread the load.
+//!
+//! The efficiency of a ring is the mean load of a node divided by the highest. The load of a node is the share of the key space of
+//! which it is one of the N homes.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
+use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
+use cartwheel_sim::streams::Draws;
+use serde_json::json;
+
+use crate::{Comparison, Lab, Row, Section, Source};
+
+/// The limit for the tokens of all nodes together, and for the partitions.
+const TOKENS_MAX: u32 = 1_000_000;
+const NODES_MAX: u32 = 1_000;
+
+/// The points of the three strategies, read off the figure, for T = 2, 4, ..., 1,024.
+const PUBLISHED: [[f64; 10]; 3] = [
+    [0.52, 0.61, 0.69, 0.76, 0.82, 0.87, 0.91, 0.93, 0.95, 0.96],
+    [0.53, 0.61, 0.70, 0.76, 0.82, 0.85, 0.88, 0.87, 0.85, 0.84],
+    [0.86, 0.87, 0.90, 0.92, 0.94, 0.96, 0.97, 0.98, 0.98, 0.99],
+];
+const TOLERANCE: f64 = 0.015;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Parameters {
+    /// S, the number of nodes.
+    pub nodes: u32,
+    pub n: u8,
+    /// T, the number of tokens of each node. `None` stands for all ten values of the figure.
+    pub tokens: Option<u32>,
+    /// Q, the number of partitions in strategy 2. Strategy 3 has S times T.
+    pub partitions: u32,
+}
+
+impl Parameters {
+    /// The paper gives neither T nor Q. These values fit its figure.
+    pub const PAPER: Self = Self { nodes: 30, n: 3, tokens: None, partitions: 1_000 };
+
+    fn check(self) -> Result<(), String> {
+        let limits = [
+            ("--nodes", self.nodes, NODES_MAX),
+            ("-n", self.n.into(), self.nodes.min(32)),
+            ("--tokens", self.tokens.unwrap_or(1_024), TOKENS_MAX / self.nodes.max(1)),
+            ("--partitions", self.partitions, TOKENS_MAX),
+        ];
+        let wrong = limits.into_iter().find(|(_, value, max)| !(1..=*max).contains(value));
+        wrong.map_or(Ok(()), |(name, value, max)| Err(format!("{name}: {value}; allowed: 1 to {max}")))
+    }
+
+    fn published(self, strategy: usize, tokens: u32) -> Option<f64> {
+        let is_of_paper = (self.nodes, self.n) == (Self::PAPER.nodes, Self::PAPER.n)
+            && (strategy != 2 || self.partitions == Self::PAPER.partitions);
+        let column = (1..=10).position(|power| tokens == 1 << power).filter(|_| is_of_paper)?;
+        Some(PUBLISHED[strategy - 1][column])
+    }
+}
+
+pub fn compare(parameters: Parameters, lab: Lab<'_>) -> Result<Comparison, String> {
+    parameters.check()?;
+    let sizes =
+        parameters.tokens.map_or_else(|| (1..=10).map(|power| 1 << power).collect(), |tokens| vec![tokens]);
+    let rows = lab.in_parallel("fig8", 3 * sizes.len(), |part| {
+        let (strategy, tokens) = (part / sizes.len() + 1, sizes[part % sizes.len()]);
+        let mut draws = lab.draws(&[strategy, tokens as usize]);
+        let efficiency = mean_efficiency(parameters, strategy, tokens, &mut draws);
+        let fields = json!({ "strategy": strategy, "tokens": tokens, "efficiency": efficiency });
+        let row = Row::new(format!("strategy {strategy}, T = {tokens}"), fields, efficiency, 3);
+        Row { source: Source::MonteCarlo, ..row }
+            .published(parameters.published(strategy, tokens))
+            .within(TOLERANCE)
+    });
+    let claims =
+        lab.in_parallel("fig8: Cartwheel's ring", sizes.len(), |size| claim(parameters, sizes[size]));
+    Ok(Comparison {
+        name: "fig8",
+        source: "DeCandia et al., \"Dynamo\", SOSP 2007, figure 8".into(),
+        figure: figure(parameters, &sizes, &rows, &claims),
+        sections: vec![
+            Section { key: "rows", heading: "efficiency: mean load / highest load", rows },
+            Section { key: "cartwheel", heading: "efficiency of Cartwheel's own ring", rows: claims },
+        ],
+        notes: vec![
+            "Cartwheel does not place tokens at random, so the three strategies are a model of placement alone.",
+            "Cartwheel chooses all homes of each partition. The closed form is the best that whole partitions allow.",
+        ],
+        ..Comparison::default()
+    })
+}
+
+/// Averages over enough random rings for a standard error below 0.002.
+fn mean_efficiency(parameters: Parameters, strategy: usize, tokens: u32, draws: &mut Draws) -> f64 {
+    let Parameters { nodes, n, partitions, .. } = parameters;
+    let work = (nodes * tokens + if strategy == 2 { partitions } else { 0 }) * u32::from(n);
+    let rings = (30_000_000 / work).clamp(30, 20_000);
+    let efficiency = |_| {
+        // The owners of random tokens stand in random order, whatever the positions of the tokens are.
+        let mut owners: Vec<usize> =
+            (0..(nodes * tokens) as usize).map(|token| token % nodes as usize).collect();
+        (1..owners.len()).rev().for_each(|last| owners.swap(last, draws.index(last + 1)));
+        let shares = shares(strategy, owners.len(), partitions, draws);
+        let highest = loads(&owners, &shares, nodes as usize, n.into()).into_iter().fold(0.0, f64::max);
+        f64::from(n) / f64::from(nodes) / highest
+    };
+    (0..rings).map(efficiency).sum::<f64>() / f64::from(rings)
+}
+
+/// Returns for each token, clockwise, the share of the key space whose first home is the owner of this token.
+fn shares(strategy: usize, tokens: usize, partitions: u32, draws: &mut Draws) -> Vec<f64> {
+    if strategy == 3 {
+        return vec![1.0 / tokens as f64; tokens];
+    }
+    // The gaps between random points on a circle are exponential numbers, divided by their sum.
+    let gaps: Vec<f64> = (0..tokens).map(|_| -libm::log(draws.unit())).collect();
+    let (circle, partitions) = (gaps.iter().sum::<f64>(), f64::from(partitions));
+    if strategy == 1 {
+        return gaps.iter().map(|gap| gap / circle).collect();
+    }
+    // A partition goes to the first token after its end.
+    let mut position = draws.unit();
+    let ends_in = |gap: &f64| {
+        let before = position.floor();
+        position += gap / circle * partitions;
+        (position.floor() - before) / partitions
+    };
+    gaps.iter().map(ends_in).collect()
+}
+
+/// Each share goes to the first `n` distinct owners from its token on.
+fn loads(owners: &[usize], shares: &[f64], nodes: usize, n: usize) -> Vec<f64> {
+    let (mut loads, mut counted_for) = (vec![0.0; nodes], vec![usize::MAX; nodes]);
+    for (token, share) in shares.iter().enumerate().filter(|(_, share)| **share > 0.0) {
+        let clockwise = owners[token..].iter().chain(&owners[..token]);
+        let homes = clockwise.filter(|owner| std::mem::replace(&mut counted_for[**owner], token) != token);
+        homes.take(n).for_each(|home| loads[*home] += share);
+    }
+    loads
+}
+
+/// Cartwheel's partitions are a power of two, so this takes the one that is nearest to S times T.
+fn claim(Parameters { nodes, n, .. }: Parameters, tokens: u32) -> Row {
+    let partitions =
+        (nodes * tokens * 2 / 3 + 1).next_power_of_two().clamp(Ring::PARTITIONS_MIN, Ring::PARTITIONS_MAX);
+    let members: Vec<NodeId> = (1..=u64::from(nodes)).map(NodeId).collect();
+    let ring = Ring::new(&members, partitions, n).expect("the parameters were checked");
+    let mut loads: BTreeMap<NodeId, u32> = BTreeMap::new();
+    for partition in (0..partitions).map(cartwheel_core::ring::Partition) {
+        ring.read_homes(partition, n).iter().for_each(|home| *loads.entry(*home).or_default() += 1);
+    }
+    let mean = f64::from(partitions) * f64::from(n) / f64::from(nodes);
+    let efficiency = mean / f64::from(loads.into_values().max().unwrap_or(1));
+    let fields = json!({ "partitions": partitions, "efficiency": efficiency });
+    Row::new(format!("Q = {partitions}"), fields, efficiency, 3)
+        .checked_by(Source::ClosedForm, mean / mean.ceil())
+}
+
+fn figure(parameters: Parameters, sizes: &[u32], rows: &[Row], claims: &[Row]) -> Figure {
+    let sizes = || sizes.iter().map(|tokens| f64::from(tokens * parameters.nodes));
+    let mut series = Vec::new();
+    for (strategy, rows) in rows.chunks(claims.len()).enumerate() {
+        let name = format!("strategy {}", strategy + 1);
+        series.push(Series::new(&name, strategy, Style::Line, sizes().zip(rows.iter().map(|row| row.ours))));
+        let published = sizes().zip(rows).filter_map(|(size, row)| Some((size, row.published?)));
+        let name = if strategy == 2 && rows[0].published.is_some() { "published" } else { "" };
+        series.push(Series::new(name, strategy, Style::Rings, published));
+    }
+    series.push(Series::new("Cartwheel", 3, Style::Line, sizes().zip(claims.iter().map(|row| row.ours))));
+    let (title, x_label) = ("mean load / highest load".into(), "tokens of all nodes".into());
+    let panels = vec![Panel { title, x_label, x: Scale::Logarithmic, series, ..Panel::default() }];
+    Figure { title: format!("Dynamo, figure 8: {} nodes, N = {}", parameters.nodes, parameters.n), panels }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TEST_LAB;
+
+    #[test]
+    fn a_share_goes_to_distinct_nodes() {
+        assert_eq!(loads(&[0, 0, 1, 2], &[0.5, 0.25, 0.125, 0.125], 3, 2), [0.875, 0.875, 0.25]);
+    }
+
+    #[test]
+    fn the_first_points_of_the_figure_are_reproduced() {
+        let comparison = compare(Parameters { tokens: Some(2), ..Parameters::PAPER }, TEST_LAB).unwrap();
+        assert_eq!(comparison.rows().filter(|row| row.is_within == Some(true)).count(), 3, "{comparison:?}");
+    }
+
+    /// With one token each and one home, the highest load of two nodes is uniform between a half and the whole.
+    #[test]
+    fn two_nodes_have_the_efficiency_of_the_closed_form() {
+        let parameters = Parameters { nodes: 2, n: 1, tokens: Some(1), partitions: 1 };
+        let rows = &compare(parameters, TEST_LAB).unwrap().sections[0].rows;
+        assert!((rows[0].ours - 2_f64.ln()).abs() < 0.005, "{rows:?}");
+        assert_eq!((rows[1].ours, rows[2].ours), (0.5, 1.0));
+        assert!(
+            compare(Parameters { n: 3, ..parameters }, TEST_LAB).is_err_and(|why| why.ends_with("1 to 2"))
+        );
+    }
+}

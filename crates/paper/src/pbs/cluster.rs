@@ -1,0 +1,218 @@
+//! Runs the trials of PBS on the protocol core, with a network that delays each message as the trial says.
+//!
+//! The coordinators of the paper are no replicas, but Cartwheel's puts are coordinated by a home. So the key has N + 1 homes here. The
+//! last one coordinates the puts with a quorum of W + 1, in which its own copy takes no time. Another node coordinates the gets, and
+//! asks only the first N homes. No timer fires after the start, and disks take no time.
+//!
+//! A whole simulation would work too, but its oracles and its background work make a million trials take too long.
+
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::replica::Record;
+use cartwheel_core::ring::{Ring, RingEpoch};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::time::{Instant, Now, WallTime};
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{
+    Answer, Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output, Quorum, ReadOptions,
+    RepairMechanisms, WriteOptions,
+};
+
+use super::Model;
+use super::trials::{Delays, Outcome};
+
+/// No request takes this long.
+const NEVER: Duration = Duration::from_secs(1_000_000);
+
+/// Nodes are counted from 0. The replicas come first, then the writer, then the reader.
+pub struct Cluster {
+    model: Model,
+    nodes: Vec<Node>,
+    records: Vec<Option<Record>>,
+    key: Key,
+    context: Context,
+    now_ns: u64,
+    calls: u64,
+    /// The time of each input that is under way, and its index in `inputs`.
+    queue: BinaryHeap<Reverse<(u64, usize)>>,
+    inputs: Vec<Option<(usize, Input)>>,
+    completions: VecDeque<StorageCompletion>,
+    outbox: Outbox,
+}
+
+impl Cluster {
+    pub fn new(model: Model) -> Self {
+        let founders: Vec<NodeId> = (1..=u64::from(model.n) + 2).map(NodeId).collect();
+        let homes = founders[..=model.n.into()].repeat(Ring::PARTITIONS_MIN as usize);
+        let ring = Ring::from_homes(RingEpoch::FIRST, Ring::PARTITIONS_MIN, homes, None)
+            .expect("the homes are distinct");
+        let mut cluster = Self {
+            model,
+            nodes: Vec::new(),
+            records: vec![None; founders.len()],
+            key: Key::new(b"pbs", b"key"),
+            context: Context::EMPTY,
+            now_ns: 0,
+            calls: 0,
+            queue: BinaryHeap::new(),
+            inputs: Vec::new(),
+            completions: VecDeque::new(),
+            outbox: Outbox::new(),
+        };
+        let no_delays = vec![Delays::default(); model.n.into()];
+        for (index, node) in founders.iter().enumerate() {
+            let (config, boot) = (config(*node, &founders, &ring), boot(*node));
+            cluster.nodes.push(Node::new(config, boot, cluster.now(), &mut cluster.outbox));
+            cluster.carry_out(index, &no_delays);
+        }
+        for _ in 0..100 {
+            cluster.now_ns += 100_000_000;
+            (0..founders.len()).for_each(|node| cluster.schedule(0, node, Input::Timeout));
+            while cluster.next_answer(&no_delays).is_some() {}
+        }
+        assert!(cluster.nodes.iter().all(|node| node.status().serves()), "the nodes have started");
+        // A get that finds nothing would ask the writer too.
+        cluster.trial(&no_delays);
+        cluster
+    }
+
+    /// Writes the key, and reads it at once. It also reads at each time from which the read would meet the write on another replica.
+    /// All reads have the same delays.
+    pub fn trial(&mut self, delays: &[Delays]) -> Outcome {
+        let Model { n, r, w, .. } = self.model;
+        let (writer, reader, began_ns) = (usize::from(n), usize::from(n) + 1, self.now_ns);
+        let options = WriteOptions { w: Quorum::Count(w + 1), ..WriteOptions::default() };
+        let (context, value) = (self.context.clone(), Value::Data(Bytes::from_static(b"value")));
+        self.request(0, writer, ClientOp::Put { context, value, options });
+        let (_, written) = self.next_answer(delays).expect("the put ends");
+        let (acknowledged_ns, write_ns, first_get) = (self.now_ns, self.now_ns - began_ns, self.calls + 1);
+        self.context = written.context();
+
+        let mut times = vec![0];
+        times
+            .extend(delays.iter().map(|it| it.write.saturating_sub(write_ns + it.read)).filter(|ns| *ns > 0));
+        for after_ns in &times {
+            let options = ReadOptions { r: Quorum::Count(r), n: Some(n), ..ReadOptions::default() };
+            self.request(*after_ns, reader, ClientOp::Get(options));
+        }
+        let mut outcome = Outcome { write_ns, read_ns: 0, visible_ns: u64::MAX };
+        while let Some((call, read)) = self.next_answer(delays) {
+            let after_ns = times[(call.0 - first_get) as usize];
+            outcome.read_ns = self.now_ns - acknowledged_ns - after_ns;
+            if read.siblings.versions().iter().any(|version| Some(version.dot) == written.dot) {
+                outcome.visible_ns = outcome.visible_ns.min(after_ns);
+            }
+        }
+        assert_ne!(outcome.visible_ns, u64::MAX, "the last read meets the write on all replicas");
+        outcome
+    }
+
+    fn now(&self) -> Now {
+        Now { monotonic: Instant(self.now_ns), wall: WallTime(self.now_ns / 1_000) }
+    }
+
+    fn request(&mut self, after_ns: u64, node: usize, op: ClientOp) {
+        self.calls += 1;
+        let (call, request, key) = (CallId(self.calls), RequestId(self.calls.into()), self.key.clone());
+        self.schedule(after_ns, node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+    }
+
+    fn schedule(&mut self, after_ns: u64, node: usize, input: Input) {
+        self.queue.push(Reverse((self.now_ns + after_ns, self.inputs.len())));
+        self.inputs.push(Some((node, input)));
+    }
+
+    /// Delivers inputs until a node responds, or none is left.
+    fn next_answer(&mut self, delays: &[Delays]) -> Option<(CallId, Answer)> {
+        while let Some(Reverse((at_ns, index))) = self.queue.pop() {
+            self.now_ns = at_ns;
+            let ((node, input), now) = (self.inputs[index].take()?, self.now());
+            self.nodes[node].handle(now, input, &mut self.outbox);
+            if let Some(answer) = self.carry_out(node, delays) {
+                return Some(answer);
+            }
+        }
+        self.inputs.clear();
+        None
+    }
+
+    fn carry_out(&mut self, node: usize, delays: &[Delays]) -> Option<(CallId, Answer)> {
+        let (mut outbox, mut answer) = (std::mem::take(&mut self.outbox), None);
+        loop {
+            for output in outbox.drain() {
+                match output {
+                    Output::Reply(reply) => {
+                        answer = Some((reply.call, reply.result.expect("no request fails")))
+                    }
+                    Output::Send { to, message } => {
+                        let (from, to) = (NodeId(node as u64 + 1), to.0 as usize - 1);
+                        self.schedule(delay(delays, (node, to), &message), to, Input::Peer { from, message });
+                    }
+                    Output::Storage(request) => self.execute(node, request),
+                    _ => {}
+                }
+            }
+            let Some(completion) = self.completions.pop_front() else { break };
+            let now = self.now();
+            self.nodes[node].handle(now, Input::Storage(completion), &mut outbox);
+        }
+        self.outbox = outbox;
+        answer
+    }
+
+    /// Background work gets no results, and so never goes on.
+    fn execute(&mut self, node: usize, StorageRequest { ticket, op }: StorageRequest) {
+        let record = &mut self.records[node];
+        match op {
+            StorageOp::Read { .. } => {
+                let result = Ok(record.as_ref().map(|record| record.siblings.clone()).unwrap_or_default());
+                self.completions.push_back(StorageCompletion::Read { ticket, result });
+            }
+            StorageOp::Apply { update, .. } => {
+                let (after, change) = update.apply(record.as_ref()).expect("no update is refused");
+                *record = after;
+                self.completions.push_back(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) });
+                self.completions.push_back(StorageCompletion::Synced { through: ticket });
+            }
+            StorageOp::SaveCluster { .. } => {
+                self.completions.push_back(StorageCompletion::Saved { ticket, result: Ok(()) })
+            }
+            _ => {}
+        }
+    }
+}
+
+fn delay(delays: &[Delays], (from, to): (usize, usize), message: &Message) -> u64 {
+    let (Message::Replica(message), Some(delays)) = (message, delays.get(from.min(to))) else { return 0 };
+    match message {
+        ReplicaMessage::Write { .. } | ReplicaMessage::Confirm { .. } => delays.write,
+        ReplicaMessage::WriteReply { .. } | ReplicaMessage::Held { .. } => delays.ack,
+        ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. } => delays.read,
+        ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. } => delays.response,
+    }
+}
+
+fn config(node: NodeId, founders: &[NodeId], ring: &Ring) -> Config {
+    Config {
+        founders: founders.to_vec(),
+        n: founders.len() as u8 - 1,
+        request_timeout: NEVER,
+        replica_timeout: NEVER,
+        forward_timeout: NEVER,
+        digest_reply_bytes_min: None,
+        background_latency_target: None,
+        request_memory_max: 1,
+        healing: RepairMechanisms { anti_entropy: false, read_repair: false, hints: false },
+        ..Config::new(node, ring.clone())
+    }
+}
+
+fn boot(node: NodeId) -> Boot {
+    let (store, seed) = (StoreId(node.0), [node.0 as u8; 32]);
+    Boot { store, number: 1, continuous_since: 1, owed: Vec::new(), cluster: None, seed }
+}

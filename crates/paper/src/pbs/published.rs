@@ -1,0 +1,178 @@
+//! Compares with the numbers that the paper prints: table 4, and the probabilities in its text.
+
+use cartwheel_plot::Style;
+use cartwheel_sim::scenario::PublishedLatencies::{self, LnkdDisk, LnkdSsd, Wan, Ymmr};
+
+use super::trials::Trials;
+use super::{Experiment, Latencies, Model, NOTES, SOURCE, figure};
+use crate::{Comparison, Lab, Row, Section};
+
+/// The R and W of the rows of table 4.
+const QUORUMS: [(u8, u8); 6] = [(1, 1), (1, 2), (2, 1), (2, 2), (3, 1), (1, 3)];
+
+/// For each set of latencies and each row: the 99.9th percentiles of reads and of writes, and the time until 99.9 % of the reads are
+/// consistent, in milliseconds.
+const TABLE_4: [(PublishedLatencies, [[&str; 3]; 6]); 4] = [
+    (
+        LnkdSsd,
+        [
+            ["0.66", "0.66", "1.85"],
+            ["0.66", "1.63", "1.79"],
+            ["1.63", "0.65", "0"],
+            ["1.62", "1.64", "0"],
+            ["4.14", "0.65", "0"],
+            ["0.65", "4.09", "0"],
+        ],
+    ),
+    (
+        LnkdDisk,
+        [
+            ["0.66", "10.99", "45.5"],
+            ["0.65", "20.97", "43.3"],
+            ["1.63", "10.9", "13.6"],
+            ["1.64", "20.96", "0"],
+            ["4.12", "10.89", "0"],
+            ["0.65", "112.65", "0"],
+        ],
+    ),
+    (
+        Ymmr,
+        [
+            ["5.58", "10.83", "1364"],
+            ["5.61", "427.12", "1352"],
+            ["32.6", "10.73", "202"],
+            ["33.18", "428.11", "0"],
+            ["219.27", "10.79", "0"],
+            ["5.63", "1870.86", "0"],
+        ],
+    ),
+    (
+        Wan,
+        [
+            ["3.4", "55.12", "113.0"],
+            ["3.4", "167.64", "0"],
+            ["151.3", "56.36", "30.2"],
+            ["151.31", "167.72", "0"],
+            ["153.86", "55.19", "0"],
+            ["3.44", "241.55", "0"],
+        ],
+    ),
+];
+
+/// For R = W = 1: the time in milliseconds, and the probability of a consistent read.
+const PROBABILITIES: [(Latencies, &[(f64, &str)]); 6] = [
+    (Latencies::Published(LnkdSsd), &[(0.0, "0.974"), (5.0, "0.99999")]),
+    (Latencies::Published(LnkdDisk), &[(0.0, "0.439"), (10.0, "0.925")]),
+    (Latencies::Published(Ymmr), &[(0.0, "0.893")]),
+    (Latencies::Published(Wan), &[(0.0, "0.33")]),
+    (Latencies::Exponential { write: 4.0, others: 1.0 }, &[(0.0, "0.94"), (1.0, "0.999")]),
+    (Latencies::Exponential { write: 0.1, others: 1.0 }, &[(0.0, "0.41"), (65.0, "0.999")]),
+];
+
+/// Returns the relative tolerances of the latency of reads, of that of writes, and of the true t-visibility.
+fn tolerances(set: PublishedLatencies, r: u8, w: u8) -> [f64; 3] {
+    match set {
+        LnkdSsd => [0.03, 0.03, 0.03],
+        LnkdDisk => [0.03, if w == 3 { 0.05 } else { 0.03 }, 0.06],
+        Ymmr => [if r == 2 { 0.05 } else { 0.02 }, 0.02, 0.02],
+        _ => [0.005, if w == 1 { 0.05 } else { 0.005 }, 0.015],
+    }
+}
+
+/// Returns the number, and half of its last digit.
+fn printed(text: &str) -> (f64, f64) {
+    let decimals = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
+    (text.parse().expect("the tables hold numbers"), 0.5 * libm::pow(10.0, -(decimals as f64)))
+}
+
+pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
+    let (mut latencies, mut visibility, mut probabilities, mut curves) =
+        (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+    let table = TABLE_4
+        .iter()
+        .flat_map(|(set, rows)| QUORUMS.into_iter().zip(rows).map(|(quorum, row)| (*set, quorum, row)));
+    let mut models: Vec<_> =
+        table.map(|(set, quorum, row)| (Latencies::Published(set), quorum, Some((set, row)))).collect();
+    models.extend(PROBABILITIES[TABLE_4.len()..].iter().map(|(latencies, _)| (*latencies, (1, 1), None)));
+    for (index, &(of, (r, w), table)) in models.iter().enumerate() {
+        let model = Model { n: 3, r, w, latencies: of };
+        model.check(trials)?;
+        let step = format!("pbs {} of {}: {}", index + 1, models.len(), model.name());
+        let experiment =
+            Experiment::run(model, trials, &step, Lab { seed: lab.draws(&[index]).bits(), ..lab });
+        if let Some((set, [read, write, visible])) = table {
+            let [of_read, of_write, of_time] = tolerances(set, r, w);
+            latencies.push(latency(experiment.row("read", 2, Trials::read_p999_ms), read, of_read));
+            latencies.push(latency(experiment.row("write", 2, Trials::write_p999_ms), write, of_write));
+            visibility.extend(experiment.visibility(printed(visible).0, of_time));
+        }
+        if (r, w) == (1, 1) {
+            let points =
+                PROBABILITIES.iter().filter(|(other, _)| *other == of).flat_map(|(_, points)| *points);
+            probabilities
+                .extend(points.map(|(ms, published)| probability(experiment.consistency(*ms), published)));
+            curves.extend(
+                table.map(|_| Experiment::curve(&experiment.core, &of.name(), curves.len(), Style::Line)),
+            );
+        }
+    }
+    for rows in [&mut latencies, &mut visibility, &mut probabilities] {
+        let why = "the tolerance is that of a million trials, and this run has fewer";
+        *rows = rows.drain(..).map(|row| row.explained(trials < super::TRIALS, why)).collect();
+    }
+    let rounding =
+        "A tolerance is three standard errors of a million trials, plus half of the last printed digit.";
+    Ok(Comparison {
+        name: "pbs",
+        source: format!("{SOURCE}, table 4 and section 5"),
+        sections: vec![
+            Section { key: "latencies", heading: "latency in ms, 99.9th percentile, N = 3", rows: latencies },
+            Section {
+                key: "visibility",
+                heading: "time in ms until 99.9 % of the reads are consistent",
+                rows: visibility,
+            },
+            Section {
+                key: "probabilities",
+                heading: "probability of a consistent read",
+                rows: probabilities,
+            },
+        ],
+        notes: NOTES.into_iter().chain([rounding]).collect(),
+        figure: figure("PBS: N = 3, R = W = 1, on Cartwheel's core".into(), curves),
+        ..Comparison::default()
+    })
+}
+
+fn latency(row: Row, published: &str, tolerance: f64) -> Row {
+    let (published, rounding) = printed(published);
+    row.published(Some(published)).within(published * tolerance + rounding)
+}
+
+fn probability(row: Row, published: &str) -> Row {
+    let (published, rounding) = printed(published);
+    let (difference, error) = (row.ours - published, (published * (1.0 - published) / 50_000.0).sqrt());
+    row.published(Some(published))
+        .within(0.0015 + rounding)
+        .explained(
+            difference.abs() <= 3.0 * error,
+            "the difference is within three standard errors of the paper's 50,000 trials",
+        )
+        .explained(
+            (0.0..2.0 * rounding + 0.0015).contains(&difference),
+            "the printed digits are ours cut off, not rounded",
+        )
+}
+
+impl Experiment {
+    /// The printed time must be one that the authors' estimator gives in 99 of 100 cases. The true quantile was not published.
+    fn visibility(&self, published: f64, tolerance: f64) -> [Row; 2] {
+        let [low, high] =
+            [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));
+        let estimated = self.first_crossing().published(Some(published));
+        let (median, exact) =
+            (estimated.ours, self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999)));
+        let margin = exact.check.unwrap_or(0.0) * tolerance;
+        [estimated.with_tolerance([median - high, median - low]), exact.within(margin)]
+    }
+}

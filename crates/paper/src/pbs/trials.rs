@@ -1,0 +1,176 @@
+//! Draws the delays of trials, and summarizes their outcomes.
+
+use cartwheel_sim::scenario::Latency;
+use cartwheel_sim::streams::Draws;
+
+use super::cluster::Cluster;
+use super::{Latencies, Model};
+use crate::Lab;
+
+const TRIALS_PER_PART: usize = 25_000;
+
+/// The delays of the four messages between a coordinator and one replica, in nanoseconds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Delays {
+    pub write: u64,
+    pub ack: u64,
+    pub read: u64,
+    pub response: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    pub write_ns: u64,
+    pub read_ns: u64,
+    /// The shortest time after the acknowledgement at which a read returns the write.
+    pub visible_ns: u64,
+}
+
+/// Each list is sorted.
+pub struct Trials {
+    write_ns: Vec<u64>,
+    read_ns: Vec<u64>,
+    visible_ns: Vec<u64>,
+}
+
+struct Network {
+    wars: [Latency; 4],
+    between_sites: Option<Latency>,
+    delays: Vec<Delays>,
+}
+
+impl Network {
+    fn new(Model { n, latencies, .. }: Model) -> Self {
+        let between_sites =
+            if let Latencies::Published(set) = latencies { set.between_sites() } else { None };
+        Self { wars: latencies.wars(), between_sites, delays: vec![Delays::default(); n.into()] }
+    }
+
+    /// In a wide-area network, the writer and the reader are each at the site of a random replica.
+    fn draw(&mut self, draws: &mut Draws) -> &[Delays] {
+        let sites = [(); 2].map(|()| draws.index(self.delays.len()));
+        let distance = self.between_sites.as_ref().map_or(0, |distance| distance.sample(draws));
+        for (replica, delays) in self.delays.iter_mut().enumerate() {
+            let [write, ack, read, response] = self.wars.each_ref().map(|latency| latency.sample(draws));
+            let [from_writer, from_reader] = sites.map(|site| if site == replica { 0 } else { distance });
+            *delays = Delays {
+                write: write + from_writer,
+                ack: ack + from_writer,
+                read: read + from_reader,
+                response: response + from_reader,
+            };
+        }
+        &self.delays
+    }
+}
+
+/// Applies the model WARS of section 4.1.
+fn by_formula(Model { r, w, .. }: Model, delays: &mut [Delays]) -> Outcome {
+    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(w) - 1, |it| it.write + it.ack);
+    let write_ns = last.write + last.ack;
+    let (_, last, _) = delays.select_nth_unstable_by_key(usize::from(r) - 1, |it| it.read + it.response);
+    let read_ns = last.read + last.response;
+    let visible_ns = delays[..r.into()].iter().map(|it| it.write.saturating_sub(write_ns + it.read)).min();
+    Outcome { write_ns, read_ns, visible_ns: visible_ns.unwrap_or(0) }
+}
+
+impl Trials {
+    pub fn by_core(model: Model, count: usize, step: &str, lab: Lab<'_>) -> Self {
+        Self::collect(count, step, lab, |part, count| {
+            let (mut network, mut cluster, mut draws) =
+                (Network::new(model), Cluster::new(model), lab.draws(&[0, part]));
+            (0..count).map(|_| cluster.trial(network.draw(&mut draws))).collect()
+        })
+    }
+
+    pub fn by_formula(model: Model, count: usize, step: &str, lab: Lab<'_>) -> Self {
+        Self::collect(count, step, lab, |part, count| {
+            let (mut network, mut draws) = (Network::new(model), lab.draws(&[1, part]));
+            let trial = |_| {
+                network.draw(&mut draws);
+                by_formula(model, &mut network.delays)
+            };
+            (0..count).map(trial).collect()
+        })
+    }
+
+    fn collect(
+        count: usize,
+        step: &str,
+        lab: Lab<'_>,
+        run: impl Fn(usize, usize) -> Vec<Outcome> + Sync,
+    ) -> Self {
+        let run_part = |part| run(part, TRIALS_PER_PART.min(count - part * TRIALS_PER_PART));
+        let parts = lab.in_parallel(step, count.div_ceil(TRIALS_PER_PART), run_part);
+        let sorted = |of: fn(&Outcome) -> u64| {
+            let mut all: Vec<u64> = parts.iter().flatten().map(of).collect();
+            all.sort_unstable();
+            all
+        };
+        Self {
+            write_ns: sorted(|it| it.write_ns),
+            read_ns: sorted(|it| it.read_ns),
+            visible_ns: sorted(|it| it.visible_ns),
+        }
+    }
+
+    pub fn write_p999_ms(&self) -> f64 {
+        quantile_ms(&self.write_ns, 0.999)
+    }
+
+    pub fn read_p999_ms(&self) -> f64 {
+        quantile_ms(&self.read_ns, 0.999)
+    }
+
+    /// Returns the time after which this share of the reads is consistent.
+    pub fn visible_ms(&self, share: f64) -> f64 {
+        quantile_ms(&self.visible_ns, share)
+    }
+
+    pub fn consistent_after(&self, ms: f64) -> f64 {
+        self.visible_ns.partition_point(|ns| *ns as f64 <= ms * 1e6) as f64 / self.visible_ns.len() as f64
+    }
+
+    /// The authors run 50,000 trials at each time of a grid, and take the first time at which at most 50 of them are stale. That time
+    /// is random. The function returns the quantile `share` of its distribution.
+    pub fn first_crossing_ms(&self, grid_ms: f64, share: f64) -> f64 {
+        let mut not_yet = 1.0;
+        let has_crossed = |ms: &f64| {
+            let stale = 50_000.0 * (1.0 - self.consistent_after(*ms));
+            // The number of stale trials has a Poisson distribution.
+            let (mut term, mut at_most_50) = (libm::exp(-stale), 0.0);
+            for count in 1..=51 {
+                at_most_50 += term;
+                term *= stale / f64::from(count);
+            }
+            not_yet *= 1.0 - at_most_50;
+            1.0 - not_yet >= share
+        };
+        (0..).map(|step| f64::from(step) * grid_ms).find(has_crossed).unwrap_or(f64::NAN)
+    }
+}
+
+fn quantile_ms(sorted_ns: &[u64], share: f64) -> f64 {
+    sorted_ns[(share * sorted_ns.len() as f64).ceil() as usize - 1] as f64 / 1e6
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_sim::scenario::PublishedLatencies;
+
+    use super::*;
+
+    #[test]
+    fn each_trial_of_the_core_has_the_outcome_of_the_formula() {
+        let quorums = [(1, 1, 1), (3, 1, 1), (3, 2, 1), (3, 1, 3), (5, 2, 2), (10, 1, 1), (31, 3, 2)];
+        for ((n, r, w), set) in quorums.into_iter().zip(PublishedLatencies::ALL.into_iter().cycle()) {
+            let model = Model { n, r, w, latencies: Latencies::Published(set) };
+            let (mut network, mut cluster, mut draws) =
+                (Network::new(model), Cluster::new(model), Draws::from(7));
+            for _ in 0..100 {
+                let by_core = cluster.trial(network.draw(&mut draws));
+                assert_eq!(by_core, by_formula(model, &mut network.delays), "{model:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! Runs scenarios whose visits a study lists itself.
+
+use cartwheel_sim::scenario::{RequestSpec, Span, VisitAction, VisitSpec};
+use cartwheel_sim::{Observers, OperationRow, Scenario, run_observed};
+
+/// `tables` is the part of a scenario file after its times.
+pub fn scenario(name: &str, duration: Span, tables: &str) -> Scenario {
+    let text = format!("name = '{name}'\nabout = ''\nduration = '{duration}'\nsettle = '60s'\n{tables}");
+    Scenario::parse(name, &text).unwrap_or_else(|error| unreachable!("{error}"))
+}
+
+pub fn request(node: u32) -> RequestSpec {
+    RequestSpec { node, strict: false, primary: false, crash: None }
+}
+
+/// Returns a visit of the first key.
+pub fn visit(at_ms: u64, client: u32, does: VisitAction, request: RequestSpec) -> VisitSpec {
+    let (read, write) = (Some(request), Some(request));
+    VisitSpec { at: Span::from_ms(at_ms), client, cart: 0, does, item: 0, reads: 1, read, write }
+}
+
+pub fn run(scenario: &Scenario, seed: u64, mut on_operation: impl FnMut(&OperationRow<'_>)) {
+    let mut observers = Observers::default();
+    observers.on_operation = Some(&mut on_operation);
+    run_observed(scenario, seed, observers);
+}

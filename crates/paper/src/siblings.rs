@@ -1,0 +1,92 @@
+//! Reproduces the two runs on Riak that the README of "Dotted Version Vectors" describes: 101 writes leave 101 siblings if they share
+//! one version vector, and two if each has a dot.
+
+use cartwheel_core::flaw::Flaw;
+use cartwheel_plot::{Figure, Panel, Series, Style};
+use cartwheel_sim::Scenario;
+use cartwheel_sim::scenario::{Span, VisitAction};
+use serde_json::json;
+
+use crate::scripts::{request, run, scenario, visit};
+use crate::{Comparison, Lab, Row, Section, Source};
+
+const PUBLISHED_WRITES: u32 = 101;
+const WRITES_MAX: u32 = 1_000;
+const STEP_MS: u64 = 100;
+
+/// The first client always writes with the context of its last read, and then reads. Each run has the way in which the second one
+/// writes.
+const RUNS: [(&str, VisitAction); 2] =
+    [("one client never reads", VisitAction::AddBlindly), ("both clients read", VisitAction::Update)];
+
+/// `writes` is `None` for the published number.
+pub fn compare(writes: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String> {
+    let writes = writes.unwrap_or(PUBLISHED_WRITES);
+    if !(1..=WRITES_MAX).contains(&writes) {
+        return Err(format!("--writes: {writes}; allowed: 1 to {WRITES_MAX}"));
+    }
+    let runs = lab.in_parallel("siblings", 2 * RUNS.len(), |part| {
+        let ((name, second), has_dots) = (RUNS[part / 2], part % 2 == 1);
+        let counts = siblings_after_each_write(writes, second, has_dots, lab.seed);
+        let (clocks, published, formula) = match has_dots {
+            false => ("version vectors", PUBLISHED_WRITES, writes),
+            // A write without a context replaces nothing, so a third sibling stays until the first client writes again.
+            true if second == VisitAction::AddBlindly && writes.is_multiple_of(2) && writes > 2 => {
+                ("dots", 2, 3)
+            }
+            true => ("dots", 2, writes.min(2)),
+        };
+        let ours = counts.last().copied().unwrap_or(0);
+        let fields = json!({ "scenario": part / 2 + 1, "clocks": clocks, "siblings": ours });
+        let row = Row::new(format!("{name}, {clocks}"), fields, ours.into(), 0)
+            .checked_by(Source::ClosedForm, formula.into())
+            .published((writes == PUBLISHED_WRITES).then_some(published.into()))
+            .within(0.0);
+        let style = if part < 2 { Style::Line } else { Style::Dashed };
+        let points = (1..).map(f64::from).zip(counts.into_iter().map(f64::from));
+        (Series::new(&row.what, part, style, points), row)
+    });
+    let (series, rows) = runs.into_iter().unzip();
+    let panel = Panel { title: "siblings".into(), x_label: "writes".into(), series, ..Panel::default() };
+    Ok(Comparison {
+        name: "siblings",
+        source: "Gonçalves et al., README of \"Dotted Version Vectors\", \"Real World with Riak\"".into(),
+        sections: vec![Section { key: "rows", heading: "siblings after the last write", rows }],
+        notes: vec![
+            "Version vectors without dots are the planted bug `vectors-without-dots`, as Riak had them before 2.0.",
+        ],
+        figure: Figure { title: "Two clients write one key by turns".into(), panels: vec![panel] },
+        ..Comparison::default()
+    })
+}
+
+fn siblings_after_each_write(writes: u32, second: VisitAction, has_dots: bool, seed: u64) -> Vec<u32> {
+    let tables = "[cluster]\nnodes = 3\n[workload.ycsb]\nmix = 'a'\nclients = 2\nkeys = 1\nrate = 1";
+    let duration = Span::from_ms(2 * STEP_MS * u64::from(writes + 1));
+    let flaw = (!has_dots).then_some(Flaw::VectorsWithoutDots);
+    let mut scenario = Scenario { flaw, ..scenario("siblings", duration, tables) };
+    for write in 0..writes {
+        let (at_ms, client) = (2 * STEP_MS * u64::from(write) + STEP_MS, write % 2 + 1);
+        let does = if client == 1 { VisitAction::Update } else { second };
+        scenario.visit.push(visit(at_ms, client, does, request(1)));
+        // A client that writes blindly does not use what it has read.
+        scenario.visit.push(visit(at_ms + STEP_MS, client, VisitAction::Read, request(1)));
+    }
+    let mut counts = Vec::new();
+    run(&scenario, seed, |row| counts.extend(row.versions.filter(|_| row.kind == "get")));
+    counts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::TEST_LAB;
+
+    #[test]
+    fn dots_leave_two_siblings_where_vectors_leave_all() {
+        let siblings =
+            |writes| compare(writes, TEST_LAB).unwrap().rows().map(|row| row.ours).collect::<Vec<_>>();
+        assert_eq!(siblings(None), [101.0, 2.0, 101.0, 2.0]);
+        assert_eq!(siblings(Some(10)), [10.0, 3.0, 10.0, 2.0]);
+    }
+}

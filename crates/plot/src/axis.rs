@@ -1,0 +1,151 @@
+//! Chooses the range of an axis, and its ticks.
+
+use std::convert::identity;
+use std::ops::Range;
+
+use plotters::coord::ranged1d::{KeyPointHint, NoDefaultFormatting, Ranged, ValueFormatter};
+
+use crate::Scale;
+
+#[derive(Clone, Debug)]
+pub struct Axis {
+    scale: fn(f64) -> f64,
+    from: f64,
+    to: f64,
+    ticks: Vec<(f64, String)>,
+}
+
+impl Axis {
+    pub fn new(scale: &Scale, values: impl Iterator<Item = f64>) -> Self {
+        let values = values.filter(|value| value.is_finite());
+        match scale {
+            Scale::Linear => Self::linear(&Vec::from_iter(values)),
+            Scale::Logarithmic => Self::logarithmic(&Vec::from_iter(values.filter(|value| *value > 0.0))),
+            Scale::Nines => Self::nines(values.fold(1.0, f64::max)),
+            Scale::Names(names) => {
+                let ticks = names.iter().zip(0..).map(|(name, at)| (f64::from(at), name.clone())).collect();
+                Self { scale: identity, from: -0.5, to: names.len() as f64 - 0.5, ticks }
+            }
+        }
+    }
+
+    /// Puts the ticks at `values` instead, if they are few and not too close to each other.
+    pub fn with_ticks_at(mut self, mut values: Vec<f64>) -> Self {
+        values.sort_by(f64::total_cmp);
+        values.dedup();
+        let have_room = values.is_sorted_by(|one, next| self.fraction(*next) - self.fraction(*one) >= 0.08);
+        if have_room && values.iter().all(|value| value.is_finite()) {
+            // A linear axis then needs no room for 0.
+            if let ([first, .., last], 0.0) = (&values[..], self.from) {
+                self.from = first - (last - first) * 0.05;
+            }
+            self.ticks = values.into_iter().map(labelled).collect();
+        }
+        self
+    }
+
+    fn linear(values: &[f64]) -> Self {
+        let (min, max) = extremes(values).filter(|(_, max)| *max > 0.0).unwrap_or((0.0, 1.0));
+        let from = if min > 0.9 * max && min < max { min - (max - min) * 0.05 } else { 0.0 };
+        let (to, decade) = (max + (max - from) * 0.05, 10_f64.powf((max - from).log10().floor()));
+        let step =
+            [0.2, 0.5, 1.0, 2.0].into_iter().map(|it| it * decade).find(|step| (max - from) / step <= 6.0);
+        let step = step.unwrap_or(max);
+        let ticks = (0..=7).map(|number| ((from / step).ceil() + f64::from(number)) * step);
+        Self { scale: identity, from, to, ticks: ticks.filter(|tick| *tick <= to).map(labelled).collect() }
+    }
+
+    fn logarithmic(values: &[f64]) -> Self {
+        let (from, to) = extremes(values).map_or((0.1, 10.0), |(min, max)| (min / 1.2, max * 1.2));
+        let steps: &[f64] = if to / from > 300.0 { &[1.0] } else { &[1.0, 2.0, 5.0] };
+        let decades = from.log10().floor() as i32..=to.log10().ceil() as i32;
+        let decades = decades.clone().step_by(decades.count().div_ceil(10));
+        let ticks = decades.flat_map(|decade| steps.iter().map(move |step| step * 10_f64.powi(decade)));
+        let ticks = ticks.filter(|tick| (from..=to).contains(tick)).map(labelled);
+        Self { scale: f64::log10, from, to, ticks: ticks.collect() }
+    }
+
+    fn nines(to: f64) -> Self {
+        let names = ["0", "90", "99", "99.9", "99.99", "99.999", "99.9999"];
+        let ticks = (0..).map(f64::from).zip(names).filter(|(nines, _)| *nines <= to);
+        Self {
+            scale: identity,
+            from: 0.0,
+            to,
+            ticks: ticks.map(|(at, name)| (at, format!("{name} %"))).collect(),
+        }
+    }
+
+    /// Returns the position of a value, from 0 to 1.
+    fn fraction(&self, value: f64) -> f64 {
+        let [value, from, to] = [value.max(self.from), self.from, self.to].map(self.scale);
+        ((value - from) / (to - from)).clamp(0.0, 1.0)
+    }
+}
+
+impl Ranged for Axis {
+    type FormatOption = NoDefaultFormatting;
+    type ValueType = f64;
+
+    fn map(&self, value: &f64, (first, last): (i32, i32)) -> i32 {
+        first + (self.fraction(*value) * f64::from(last - first)).round() as i32
+    }
+
+    fn key_points<Hint: KeyPointHint>(&self, hint: Hint) -> Vec<f64> {
+        self.ticks.iter().map(|(value, _)| *value).filter(|_| !hint.weight().allow_light_points()).collect()
+    }
+
+    fn range(&self) -> Range<f64> {
+        self.from..self.to
+    }
+}
+
+impl ValueFormatter<f64> for Axis {
+    fn format_ext(&self, value: &f64) -> String {
+        self.ticks
+            .iter()
+            .find(|(tick, _)| tick == value)
+            .map(|(_, label)| crate::drawing::plain(label))
+            .unwrap_or_default()
+    }
+}
+
+fn extremes(values: &[f64]) -> Option<(f64, f64)> {
+    values.iter().copied().reduce(f64::min).zip(values.iter().copied().reduce(f64::max))
+}
+
+fn labelled(value: f64) -> (f64, String) {
+    let units = [(1e9, 1e9, " G"), (1e6, 1e6, " M"), (1e5, 1e3, " k")];
+    let (_, unit, suffix) = units.into_iter().find(|(from, ..)| value >= *from).unwrap_or((0.0, 1.0, ""));
+    // Rounding to six digits removes the errors of sums such as 0.1 + 0.2.
+    let rounded: f64 = format!("{:.5e}", value / unit).parse().unwrap_or(value);
+    (value, format!("{rounded}{suffix}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn labels(axis: &Axis) -> Vec<&str> {
+        axis.ticks.iter().map(|(_, label)| &label[..]).collect()
+    }
+
+    #[test]
+    fn tick_labels_are_few_round_numbers() {
+        assert_eq!(labels(&Axis::linear(&[8_400.0, 3.0])), ["0", "2000", "4000", "6000", "8000"]);
+        assert_eq!(labels(&Axis::linear(&[1.2])), ["0", "0.2", "0.4", "0.6", "0.8", "1", "1.2"]);
+        assert_eq!(labels(&Axis::linear(&[0.985, 1.0])), ["0.985", "0.99", "0.995", "1"]);
+        assert_eq!(labels(&Axis::linear(&[1.6e6])), ["0", "500 k", "1 M", "1.5 M"]);
+        assert_eq!(labels(&Axis::logarithmic(&[0.06, 7.0])), ["0.05", "0.1", "0.2", "0.5", "1", "2", "5"]);
+        assert_eq!(labels(&Axis::logarithmic(&[0.01, 700.0])), ["0.01", "0.1", "1", "10", "100"]);
+        assert_eq!(labels(&Axis::nines(2.5)), ["0 %", "90 %", "99 %"]);
+        assert_eq!(labels(&Axis::linear(&[3.0]).with_ticks_at(vec![3.0, 1.0, 3.0])), ["1", "3"]);
+    }
+
+    #[test]
+    fn all_decades_have_the_same_length() {
+        let axis = Axis::logarithmic(&[1.2, 100.0 / 1.2]);
+        assert!((axis.fraction(10.0) - 0.5).abs() < 1e-9);
+        assert_eq!((axis.fraction(0.0), axis.fraction(1e9)), (0.0, 1.0));
+    }
+}

@@ -1,0 +1,171 @@
+//! Lays a figure out, and draws it.
+
+use std::fmt;
+
+use plotters::coord::Shift;
+use plotters::prelude::*;
+
+use crate::axis::Axis;
+use crate::{COLOURS, Figure, Panel, Point, Scale, Series, Style};
+
+const WIDTH: i32 = 640;
+const MARGIN: i32 = 14;
+const LINE_HEIGHT: i32 = 22;
+/// The width of the longest usual letters. The viewer chooses the font, so texts cannot be measured.
+const LETTER_WIDTH: i32 = 9;
+/// A line with more points has no dots.
+const DOTS_MAX: usize = 24;
+
+/// Each colour comes with the one that replaces it on a dark page.
+const PAGE: (u32, u32) = (0xff_ffff, 0x0d_1117);
+const TEXT: (u32, u32) = (0x24_292f, 0xe6_edf3);
+const GRID: (u32, u32) = (0xd8_dee4, 0x30_363d);
+const BAND: (u32, u32) = (0xee_f1f4, 0x1b_222b);
+const PALETTE: [(u32, u32); COLOURS] = [
+    (0x0b_63c5, 0x58_a6ff),
+    (0xc4_410c, 0xff_8a4c),
+    (0x1a_7f37, 0x56_d364),
+    (0x82_50df, 0xbc_8cff),
+    (0x9a_6700, 0xe3_b341),
+    (0xbf_3989, 0xf7_78ba),
+    (0x1b_7c83, 0x56_d4dd),
+    (0x57_606a, 0x9d_a7b3),
+];
+
+type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
+type Drawn = Result<(), DrawingAreaErrorKind<std::io::Error>>;
+
+impl fmt::Display for Figure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let legend = self.legend();
+        let head = legend.last().map_or(LINE_HEIGHT, |(_, (_, y))| y + LINE_HEIGHT / 2) + MARGIN;
+        let panel_height = if self.panels.len() == 1 { 340 } else { 250 };
+        let height = head + panel_height * self.panels.len() as i32;
+        let mut svg = String::new();
+        let page = SVGBackend::with_string(&mut svg, (WIDTH as u32, height as u32)).into_drawing_area();
+        self.draw(&page, &legend, head).map_err(|_| fmt::Error)?;
+        drop(page);
+        let (start, rest) = svg.split_once('>').ok_or(fmt::Error)?;
+        write!(f, "{start} role=\"img\">\n<style>@media (prefers-color-scheme: dark) {{")?;
+        for (light, dark) in [PAGE, TEXT, GRID, BAND].into_iter().chain(PALETTE) {
+            write!(
+                f,
+                " [fill=\"#{light:06X}\"] {{ fill: #{dark:06x} }} [stroke=\"#{light:06X}\"] {{ stroke: #{dark:06x} }}"
+            )?;
+        }
+        write!(f, " }}</style>{rest}")
+    }
+}
+
+impl Figure {
+    /// Returns each name once, with its place.
+    fn legend(&self) -> Vec<(&Series, (i32, i32))> {
+        let mut entries: Vec<(&Series, (i32, i32))> = Vec::new();
+        let (mut x, mut y) = (MARGIN, MARGIN + LINE_HEIGHT + 14);
+        for series in self.panels.iter().flat_map(|panel| &panel.series) {
+            if series.name.is_empty() || entries.iter().any(|(other, _)| other.name == series.name) {
+                continue;
+            }
+            let width = 46 + LETTER_WIDTH * series.name.chars().count() as i32;
+            if x > MARGIN && x + width > WIDTH {
+                (x, y) = (MARGIN, y + LINE_HEIGHT);
+            }
+            entries.push((series, (x, y)));
+            x += width;
+        }
+        entries
+    }
+
+    fn draw(&self, page: &Area<'_>, legend: &[(&Series, (i32, i32))], head: i32) -> Drawn {
+        page.fill(&light(PAGE))?;
+        page.draw(&Text::new(plain(&self.title), (MARGIN, MARGIN - 2), font(22, FontStyle::Bold)))?;
+        for &(series, (x, y)) in legend {
+            let (pen, ends) = (pen(series), [(x, y), (x + 26, y)]);
+            match series.style {
+                Style::Line => page.draw(&PathElement::new(ends, pen))?,
+                Style::Dashed => page.draw(&plotters::element::DashedPathElement::new(ends, 6, 4, pen))?,
+                Style::Rings => page.draw(&Circle::new((x + 13, y), 5, pen))?,
+                Style::Band => {
+                    page.draw(&Rectangle::new([(x, y - 8), (x + 26, y + 8)], light(BAND).filled()))?
+                }
+            }
+            page.draw(&Text::new(plain(&series.name), (x + 32, y - 6), font(19, FontStyle::Normal)))?;
+        }
+        let areas = page.split_vertically(head).1.split_evenly((self.panels.len().max(1), 1));
+        self.panels.iter().zip(&areas).try_for_each(|(panel, area)| panel.draw(area))
+    }
+}
+
+impl Panel {
+    fn axes(&self) -> (Axis, Axis) {
+        let points = || self.series.iter().filter(|it| it.style != Style::Band).flat_map(|it| &it.points);
+        let mut x = Axis::new(&self.x, points().map(|point| point.x));
+        if matches!(self.x, Scale::Linear | Scale::Logarithmic) {
+            x = x.with_ticks_at(points().map(|point| point.x).collect());
+        }
+        (x, Axis::new(&self.y, points().flat_map(|point| [point.y - point.margin, point.y + point.margin])))
+    }
+
+    fn draw(&self, area: &Area<'_>) -> Drawn {
+        area.draw(&Text::new(plain(&self.title), (MARGIN, 6), font(19, FontStyle::Bold)))?;
+        let (x, y) = self.axes();
+        let mut chart = ChartBuilder::on(area)
+            .margin_top(34)
+            .margin_right(30)
+            .margin_bottom(6)
+            .x_label_area_size(48)
+            .y_label_area_size(76)
+            .build_cartesian_2d(x, y)?;
+        for band in self.series.iter().filter(|series| series.style == Style::Band) {
+            let corners = band.points.first().zip(band.points.last());
+            let corners = corners.map(|(first, last)| [(first.x, f64::MAX), (last.x, f64::MIN)]);
+            chart.draw_series(corners.map(|corners| Rectangle::new(corners, light(BAND).filled())))?;
+        }
+        chart
+            .configure_mesh()
+            .disable_x_mesh()
+            .bold_line_style(light(GRID))
+            .axis_style(light(GRID))
+            .label_style(font(19, FontStyle::Normal))
+            .x_desc(plain(&self.x_label))
+            .draw()?;
+        for series in &self.series {
+            let (pen, is_known) = (pen(series), |point: &Point| point.x.is_finite() && point.y.is_finite());
+            for points in series.points.split(|point| !is_known(point)) {
+                let line = points.iter().map(|point| (point.x, point.y));
+                let dot_size = if series.points.len() <= DOTS_MAX || points.len() == 1 { 4 } else { 0 };
+                match series.style {
+                    Style::Line => {
+                        chart.draw_series(LineSeries::new(line, pen.filled()).point_size(dot_size))?
+                    }
+                    Style::Dashed => chart.draw_series(DashedLineSeries::new(line, 6, 4, pen))?,
+                    Style::Rings => chart.draw_series(line.map(|at| Circle::new(at, 6, pen)))?,
+                    Style::Band => continue,
+                };
+                let bar = |&Point { x, y, margin }: &Point| {
+                    ErrorBar::new_vertical(x, y - margin, y, y + margin, pen.stroke_width(1), 8)
+                };
+                chart.draw_series(points.iter().filter(|point| point.margin > 0.0).map(bar))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn light((rgb, _): (u32, u32)) -> RGBColor {
+    let [_, red, green, blue] = rgb.to_be_bytes();
+    RGBColor(red, green, blue)
+}
+
+fn pen(series: &Series) -> ShapeStyle {
+    light(PALETTE[series.colour % COLOURS]).stroke_width(2)
+}
+
+fn font(size: u32, style: FontStyle) -> TextStyle<'static> {
+    (FontFamily::SansSerif, size, style).into_font().color(&light(TEXT))
+}
+
+/// The library escapes the signs of XML, but XML cannot hold control characters at all.
+pub fn plain(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}

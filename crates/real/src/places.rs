@@ -1,0 +1,102 @@
+//! Gives real nodes and clients the distances between their zones, and cuts clients off with their side of a partition.
+
+use std::time::Duration;
+
+use cartwheel_sim::Scenario;
+use cartwheel_sim::scenario::{Latency, Sites};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::PlayError;
+use crate::link_faults::{LinkFault, LinkFaults};
+use crate::network::Network;
+
+#[derive(Debug)]
+pub struct Places {
+    sites: Sites,
+    faults: LinkFaults,
+}
+
+/// Refuses the latencies that packets cannot be given: those by kind of message, and those that vary.
+pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
+    let network = &scenario.network;
+    let by_kind = [
+        ("network.published", network.published.is_some()),
+        ("network.write", network.write.is_some()),
+        ("network.ack", network.ack.is_some()),
+        ("network.read", network.read.is_some()),
+        ("network.response", network.response.is_some()),
+        ("network.client", network.client.is_some()),
+    ];
+    if let Some((key, _)) = by_kind.into_iter().find(|(_, is_set)| *is_set) {
+        let what = "only the simulator can delay messages by their kind; leave it out".to_owned();
+        return Err(PlayError::Unplayable { key, what });
+    }
+    let routes =
+        scenario.zone.iter().flat_map(|zone| zone.latency_to.values()).map(|it| ("zone.latency_to", it));
+    let mut distances = network.between_zones.iter().map(|it| ("network.between_zones", it)).chain(routes);
+    match distances.find(|(_, latency)| !matches!(latency, Latency::Fixed { .. })) {
+        Some((key, _)) => {
+            Err(PlayError::Unplayable { key, what: "it varies; allowed on real nodes: `fixed`".to_owned() })
+        }
+        None => Ok(()),
+    }
+}
+
+fn fixed(latency: Option<&Latency>) -> Duration {
+    if let Some(Latency::Fixed { value }) = latency { value.duration() } else { Duration::ZERO }
+}
+
+impl Places {
+    /// Delays the packets between zones until all faults end.
+    pub fn create(scenario: &Scenario, network: &mut Network) -> Result<Self, PlayError> {
+        let (sites, nodes) = (scenario.sites(), scenario.cluster.nodes + scenario.cluster.spares);
+        for (from, to) in (0..nodes).flat_map(|from| (0..nodes).map(move |to| (from, to))) {
+            let distance = fixed(sites.between_nodes(from as usize, to as usize));
+            if distance.is_zero() {
+                continue;
+            }
+            if !network.can_detour() {
+                let what = "packets between zones can be delayed only as root, with `ip` and TAP devices, and without --loopback";
+                return Err(PlayError::Unplayable { key: "zone", what: what.to_owned() });
+            }
+            network
+                .add_fault(&[(from, to)], LinkFault::Slow(distance))
+                .map_err(PlayError::machine("delaying links"))?;
+        }
+        Ok(Self { sites, faults: network.faults.clone() })
+    }
+
+    /// Carries a request of a client to a node, and its response back. If one of them is lost, the function returns `None` after
+    /// `patience`.
+    pub async fn carry<T>(
+        &self,
+        (client, node): (usize, usize),
+        patience: Duration,
+        exchange: impl Future<Output = T>,
+    ) -> Option<T> {
+        let Some(neighbour) = self.sites.zone_of_client(client).map(|_| self.sites.neighbour(client)) else {
+            return Some(exchange.await);
+        };
+        let is_cut = |from: Option<usize>, to: Option<usize>| {
+            from.zip(to)
+                .is_some_and(|(from, to)| self.faults.of((from as u32, to as u32)).contains(&LinkFault::Cut))
+        };
+        let travel = async |distance: Duration| {
+            if !distance.is_zero() {
+                sleep(distance).await
+            }
+        };
+        let ([there, back], end) =
+            (self.sites.round_trip(client, node).map(fixed), Instant::now() + patience);
+        if !is_cut(neighbour, Some(node)) {
+            travel(there).await;
+            let response = exchange.await;
+            if !is_cut(Some(node), neighbour) {
+                travel(back).await;
+                return Some(response);
+            }
+        }
+        sleep_until(end).await;
+        None
+    }
+}

@@ -1,0 +1,91 @@
+//! Runs the study of the handoff storm: the same scenario with and without the controller that throttles background
+//! work. It prints both results, and draws `docs/figures/handoff-storm.svg`. The first argument is the seed; the
+//! default is 1.
+
+#![allow(clippy::print_stdout, reason = "a study prints what it found")]
+
+use std::path::Path;
+
+use cartwheel_plot::{Figure, Panel, Scale, Series, Style};
+use cartwheel_sim::{Report, Scenario, TimelineEntry, run};
+
+/// The times at which the home stops and starts again.
+const DOWN_MS: u64 = 5_000;
+const UP_MS: u64 = 30_000;
+/// The latency target of the controller.
+const TARGET_MS: u64 = 50;
+const SHOWN_SECONDS: f64 = 75.0;
+
+/// The number of timeline entries for each point of the figure. The point shows their worst p99.
+const ENTRIES_PER_POINT: usize = 2;
+
+fn main() {
+    let seed = std::env::args().nth(1).map_or(1, |seed| seed.parse().expect("the argument is a seed"));
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let load = |name: &str| {
+        let file = root.join("sim-scenarios/studies").join(name);
+        Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"))
+    };
+    let unthrottled = run(&load("handoff-storm-unheld.toml"), seed);
+    let throttled = run(&load("handoff-storm.toml"), seed);
+    for report in [&unthrottled, &throttled] {
+        println!("{report}\n");
+        summarise(report);
+    }
+    let svg = figure(&unthrottled, &throttled).to_string();
+    let file = root.join("docs/figures/handoff-storm.svg");
+    std::fs::write(&file, svg).unwrap_or_else(|error| panic!("{}: {error}", file.display()));
+    println!("drawn: docs/figures/handoff-storm.svg");
+}
+
+/// Prints a summary of the time after the home has restarted.
+fn summarise(report: &Report) {
+    let after = report.timeline.iter().filter(|entry| entry.from_ms >= UP_MS);
+    let served: Vec<u64> = after.clone().filter_map(|entry| entry.p99_us).collect();
+    let above = served.iter().filter(|p99| **p99 > TARGET_MS * 1_000).count();
+    let worst = served.iter().max().copied().unwrap_or(0) / 1_000;
+    let moved: u64 = after.clone().map(|entry| entry.background_records).sum();
+    let last = after.clone().rfind(|entry| entry.background_records > 0);
+    println!(
+        "after the return: worst p99 {worst} ms, above the target for {} ms; {moved} records moved, the last at {} ms\n",
+        above * 250,
+        last.map_or(0, |entry| entry.from_ms)
+    );
+}
+
+fn figure(unthrottled: &Report, throttled: &Report) -> Figure {
+    let panel = |title: &str, y, of: fn(&[TimelineEntry]) -> f64| {
+        let points = |report: &Report| -> Vec<_> {
+            let points =
+                report.timeline.chunks(ENTRIES_PER_POINT).map(|it| (it[0].from_ms as f64 / 1_000.0, of(it)));
+            points.take_while(|(seconds, _)| *seconds <= SHOWN_SECONDS).collect()
+        };
+        let series = vec![
+            Series::new("without the controller", 1, Style::Line, points(unthrottled)),
+            Series::new("with the controller", 0, Style::Line, points(throttled)),
+            Series::new(
+                "one of five nodes is away",
+                0,
+                Style::Band,
+                [DOWN_MS, UP_MS].map(|ms| (ms as f64 / 1_000.0, 0.0)),
+            ),
+        ];
+        Panel { title: title.into(), x_label: "simulated seconds".into(), x: Scale::Linear, y, series }
+    };
+    let mut latency = panel("99th percentile of gets and puts, in ms", Scale::Logarithmic, |entries| {
+        entries.iter().filter_map(|entry| entry.p99_us).max().map_or(f64::NAN, |us| us as f64 / 1_000.0)
+    });
+    latency.series.push(Series::new(
+        "target",
+        7,
+        Style::Dashed,
+        [0.0, SHOWN_SECONDS].map(|x| (x, TARGET_MS as f64)),
+    ));
+    let background = panel("background work, in records per second", Scale::Linear, |entries| {
+        entries.iter().map(|entry| entry.background_records).sum::<u64>() as f64 * 4.0 / entries.len() as f64
+    });
+    Figure {
+        title: "A home comes back to a storm of background work".into(),
+        panels: vec![latency, background],
+    }
+}

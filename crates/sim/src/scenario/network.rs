@@ -1,0 +1,134 @@
+//! Defines the section `[network]`, and the latencies that "Probabilistically Bounded Staleness" has published.
+
+use serde::{Deserialize, Serialize};
+
+use super::latency::Share;
+use super::{Latency, Probability, Span};
+
+/// The properties of all links between nodes, and between clients and nodes.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct NetworkSpec {
+    /// The latency of one message in one direction, unless its kind has a latency of its own.
+    pub latency: Latency,
+    /// This time is added to each message from one zone to another.
+    pub between_zones: Option<Latency>,
+    /// The set gives the defaults of `write`, `ack`, `read` and `response`.
+    pub published: Option<PublishedLatencies>,
+    /// The latency of a write to a replica: the W of PBS.
+    pub write: Option<Latency>,
+    /// The latency of a replica's reply to a write: the A of PBS.
+    pub ack: Option<Latency>,
+    /// The latency of a read from a replica: the R of PBS.
+    pub read: Option<Latency>,
+    /// The latency of a replica's reply to a read: the S of PBS.
+    pub response: Option<Latency>,
+    /// The latency of a client's request, and of its response.
+    pub client: Option<Latency>,
+    /// Only messages between nodes are lost. The default is 0.
+    pub loss: Probability,
+    /// The probability that a message between nodes arrives twice.
+    pub duplication: Probability,
+    /// The probability that a message between nodes is delayed, so that later messages overtake it.
+    pub reordering: Probability,
+    /// This time is added to `latency`. The default is 20 ms on average.
+    pub reordering_delay: Latency,
+    /// The capacity of a link in one direction, in KiB per second. Messages queue for it. With 0 there is no limit.
+    pub bandwidth_kib: u64,
+}
+
+impl Default for NetworkSpec {
+    fn default() -> Self {
+        Self {
+            latency: Latency::LogNormal { median: Span::from_us(500), sigma: 0.5 },
+            between_zones: None,
+            published: None,
+            write: None,
+            ack: None,
+            read: None,
+            response: None,
+            client: None,
+            loss: Probability::default(),
+            duplication: Probability::default(),
+            reordering: Probability::default(),
+            reordering_delay: Latency::Exponential { min: Span::default(), mean: Span::from_ms(20) },
+            bandwidth_kib: 0,
+        }
+    }
+}
+
+impl NetworkSpec {
+    /// Returns the latencies of writes, acks, reads and responses.
+    pub(crate) fn wars(&self) -> [Latency; 4] {
+        let usual =
+            self.published.map_or_else(|| [(); 4].map(|()| self.latency.clone()), PublishedLatencies::wars);
+        let mut own = [&self.write, &self.ack, &self.read, &self.response].into_iter();
+        usual.map(|usual| own.next().and_then(Clone::clone).unwrap_or(usual))
+    }
+
+    pub(crate) fn client_latency(&self) -> &Latency {
+        self.client.as_ref().unwrap_or(&self.latency)
+    }
+
+    pub(super) fn check(&self) -> Result<(), (String, String)> {
+        let latencies = [
+            ("latency", Some(&self.latency)),
+            ("between_zones", self.between_zones.as_ref()),
+            ("write", self.write.as_ref()),
+            ("ack", self.ack.as_ref()),
+            ("read", self.read.as_ref()),
+            ("response", self.response.as_ref()),
+            ("client", self.client.as_ref()),
+            ("reordering_delay", Some(&self.reordering_delay)),
+        ];
+        let check =
+            |(key, latency): (&str, Option<&Latency>)| latency.map(|it| it.check(&format!("network.{key}")));
+        latencies.into_iter().filter_map(check).collect()
+    }
+}
+
+/// The fits of table 3 in Bailis et al., VLDB 2012. They include the time of the disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, strum::Display, strum::EnumString)]
+#[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
+#[non_exhaustive]
+pub enum PublishedLatencies {
+    /// Voldemort at LinkedIn, on SSDs.
+    LnkdSsd,
+    /// Voldemort at LinkedIn, on spinning disks.
+    LnkdDisk,
+    /// Riak at Yammer.
+    Ymmr,
+    /// The latencies of `lnkd-disk`, and 75 ms between sites.
+    Wan,
+}
+
+impl PublishedLatencies {
+    /// The order is that of the paper.
+    pub const ALL: [Self; 4] = [Self::LnkdSsd, Self::LnkdDisk, Self::Ymmr, Self::Wan];
+
+    /// Returns the latencies of writes, acks, reads and responses.
+    pub fn wars(self) -> [Latency; 4] {
+        let ssd = fit(9_122, (235, 10.0), 1.66);
+        let (write, others) = match self {
+            Self::LnkdSsd => (ssd.clone(), ssd),
+            Self::LnkdDisk | Self::Wan => (fit(3_800, (1_050, 1.51), 0.183), ssd),
+            // The table prints an alpha of 3.35. The authors' code has 3.5, and only that gives their results.
+            Self::Ymmr => (fit(9_390, (3_000, 3.5), 0.002_8), fit(9_820, (1_500, 3.8), 0.021_7)),
+        };
+        [write, others.clone(), others.clone(), others]
+    }
+
+    /// Returns the time that is added to each message between two sites.
+    pub fn between_sites(self) -> Option<Latency> {
+        (self == Self::Wan).then_some(Latency::Fixed { value: Span::from_ms(75) })
+    }
+}
+
+/// Returns a Pareto body, with its share of 10,000, and an exponential tail, with its rate per millisecond.
+fn fit(body: u32, (min_us, alpha): (u64, f64), lambda: f64) -> Latency {
+    let pareto = Latency::Pareto { min: Span::from_us(min_us), alpha, max: Span::from_ms(10_000) };
+    let tail = Latency::Exponential { min: Span::default(), mean: Span::from_ns((1e6 / lambda) as u64) };
+    let of = vec![Share { weight: body, latency: pareto }, Share { weight: 10_000 - body, latency: tail }];
+    Latency::Mixture { of }
+}

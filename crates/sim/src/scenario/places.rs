@@ -1,0 +1,212 @@
+//! Puts nodes and clients into zones, and gives the latency between any two of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Latency, PublishedLatencies, Scenario};
+
+/// A `[[zone]]` section. Nodes and clients that no zone lists go to the zones by turns.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ZoneSpec {
+    /// Rows and reports use this name.
+    pub name: String,
+    /// The numbers of nodes, counted from 1. Spare nodes can be among them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<u32>,
+    /// The numbers of clients, counted from 1.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<u32>,
+    /// These latencies replace `network.between_zones` for messages to the named zones. They also apply to the way back, unless
+    /// the other zone has an entry of its own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub latency_to: BTreeMap<String, Latency>,
+}
+
+/// The zones of all nodes and clients of a scenario. Nodes, clients and zones are counted from 0 here.
+#[derive(Clone, Debug, Default)]
+pub struct Sites {
+    names: Vec<String>,
+    of_node: Vec<usize>,
+    of_client: Vec<usize>,
+    /// The founders in each zone.
+    founders: Vec<Vec<usize>>,
+    /// The node beside each client, if its zone has a founder.
+    neighbours: Vec<Option<usize>>,
+    between_zones: Option<Latency>,
+    routes: BTreeMap<(usize, usize), Latency>,
+}
+
+impl Sites {
+    /// Returns `None` in a scenario without zones.
+    pub fn zone_of_node(&self, node: usize) -> Option<&str> {
+        self.names.get(*self.of_node.get(node)?).map(String::as_str)
+    }
+
+    /// Returns `None` in a scenario without zones.
+    pub fn zone_of_client(&self, client: usize) -> Option<&str> {
+        self.names.get(*self.of_client.get(client)?).map(String::as_str)
+    }
+
+    /// Returns the node whose links a client shares. If a fault cuts that node off from another one, it cuts the client off too.
+    pub fn neighbour(&self, client: usize) -> Option<usize> {
+        *self.neighbours.get(client)?
+    }
+
+    /// Returns the latency that the distance adds to a message from one node to another.
+    pub fn between_nodes(&self, from: usize, to: usize) -> Option<&Latency> {
+        self.between(*self.of_node.get(from)?, self.of_node[to])
+    }
+
+    /// Returns the latencies that the distance adds to a request, and to its response.
+    pub fn round_trip(&self, client: usize, node: usize) -> [Option<&Latency>; 2] {
+        let Some(&zone) = self.of_client.get(client) else { return [None; 2] };
+        [self.between(zone, self.of_node[node]), self.between(self.of_node[node], zone)]
+    }
+
+    /// Returns the founders in the zone of a client. It asks them before any other node.
+    pub(crate) fn near_nodes(&self, client: usize) -> &[usize] {
+        self.of_client.get(client).map_or(&[], |zone| &self.founders[*zone])
+    }
+
+    fn between(&self, from: usize, to: usize) -> Option<&Latency> {
+        let route = || self.routes.get(&(from, to)).or_else(|| self.routes.get(&(to, from)));
+        if from == to { None } else { route().or(self.between_zones.as_ref()) }
+    }
+}
+
+impl Scenario {
+    /// The scenario must be valid.
+    pub fn sites(&self) -> Sites {
+        let (network, nodes) = (&self.network, self.cluster.nodes + self.cluster.spares);
+        let between_zones = network.between_zones.clone().or_else(|| network.published?.between_sites());
+        if self.zone.is_empty() {
+            // In the wide-area model of PBS, each replica has a site of its own.
+            let own_sites =
+                if network.published == Some(PublishedLatencies::Wan) { nodes as usize } else { 0 };
+            return Sites { of_node: (0..own_sites).collect(), between_zones, ..Sites::default() };
+        }
+        let of_node = self.assign(nodes, |zone| &zone.nodes);
+        let of_client = self.assign(self.workload.clients, |zone| &zone.clients);
+        let mut founders = vec![Vec::new(); self.zone.len()];
+        (0..self.cluster.nodes as usize).for_each(|node| founders[of_node[node]].push(node));
+        let mut turns: Vec<_> = founders.iter().map(|nodes| nodes.iter().copied().cycle()).collect();
+        let neighbours = of_client.iter().map(|zone| turns[*zone].next()).collect();
+        let names: Vec<String> = self.zone.iter().map(|zone| zone.name.clone()).collect();
+        let mut routes = BTreeMap::new();
+        for (from, zone) in self.zone.iter().enumerate() {
+            for (name, latency) in &zone.latency_to {
+                routes.extend(names.iter().position(|it| it == name).map(|to| ((from, to), latency.clone())));
+            }
+        }
+        Sites { names, of_node, of_client, founders, neighbours, between_zones, routes }
+    }
+
+    /// Returns the zone of each of `count` nodes or clients.
+    pub(super) fn assign(&self, count: u32, listed: fn(&ZoneSpec) -> &Vec<u32>) -> Vec<usize> {
+        let mut zones = vec![None; count as usize];
+        for (zone, spec) in self.zone.iter().enumerate() {
+            listed(spec).iter().for_each(|number| zones[*number as usize - 1] = Some(zone));
+        }
+        let mut turns = (0..self.zone.len()).cycle();
+        zones.into_iter().filter_map(|zone| zone.or_else(|| turns.next())).collect()
+    }
+
+    pub(crate) fn check_zones(&self) -> Result<(), (String, String)> {
+        if self.zone.is_empty() && self.network.between_zones.is_some() {
+            return Err((
+                "network.between_zones".into(),
+                "there are no zones; add `[[zone]]` sections".into(),
+            ));
+        }
+        if !self.zone.is_empty() && self.cluster.zones > 0 {
+            return Err((
+                "cluster.zones".into(),
+                "there are `[[zone]]` sections too; allowed: one of them".into(),
+            ));
+        }
+        let (mut names, mut nodes, mut clients) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for (index, zone) in self.zone.iter().enumerate() {
+            let wrong = |key: &str, message: String| Err((format!("zone[{index}].{key}"), message));
+            if zone.name.is_empty() || !names.insert(&zone.name) {
+                return wrong("name", format!("{:?}; allowed: a name that no other zone has", zone.name));
+            }
+            for (key, listed, taken, count) in [
+                ("nodes", &zone.nodes, &mut nodes, self.cluster.nodes + self.cluster.spares),
+                ("clients", &zone.clients, &mut clients, self.workload.clients),
+            ] {
+                if let Some(number) =
+                    listed.iter().find(|it| !(1..=count).contains(*it) || !taken.insert(**it))
+                {
+                    return wrong(key, format!("{number}; allowed: 1 to {count}, each in one zone"));
+                }
+            }
+            for (name, latency) in &zone.latency_to {
+                if *name == zone.name || self.zone.iter().all(|other| other.name != *name) {
+                    return wrong("latency_to", format!("{name:?}; allowed: the name of another zone"));
+                }
+                latency.check(&format!("zone[{index}].latency_to.{name}"))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::scenario::Span;
+
+    fn parse(zones: &str) -> Result<Scenario, String> {
+        let text = format!(
+            "name = 'a'\nabout = ''\nduration = '1s'\nsettle = '1s'\ncluster = {{ nodes = 5, spares = 1 }}\n\
+             workload.cart = {{ clients = 4, carts = 1, rate = 1 }}\n\
+             network.between_zones = {{ fixed = {{ value = '40ms' }} }}\n{zones}"
+        );
+        Scenario::parse("a.toml", &text).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn nodes_and_clients_that_no_zone_lists_take_turns() {
+        let zones = "[[zone]]\nname = 'east'\nnodes = [2]\n[[zone]]\nname = 'west'\nclients = [1, 2]\n\
+                     [[zone]]\nname = 'north'\nlatency_to.east = { fixed = { value = '7ms' } }";
+        let sites = parse(zones).unwrap().sites();
+        assert_eq!((&sites.of_node, &sites.of_client), (&vec![0, 0, 1, 2, 0, 1], &vec![1, 1, 0, 1]));
+        assert_eq!(
+            (sites.near_nodes(2), sites.near_nodes(0)),
+            (&[0, 1, 4][..], &[2][..]),
+            "no spare is asked"
+        );
+        let fixed = |ms| Some(Latency::Fixed { value: Span::from_ms(ms) });
+        let between = |from, to| sites.between_nodes(from, to).cloned();
+        assert_eq!(
+            [between(0, 1), between(0, 2), between(0, 3), between(3, 0)],
+            [None, fixed(40), fixed(7), fixed(7)]
+        );
+    }
+
+    #[test]
+    fn wrong_zones_are_refused_with_their_line() {
+        for (zones, end) in [
+            ("", "a.toml:7: network.between_zones: there are no zones; add `[[zone]]` sections"),
+            (
+                "[[zone]]\nname = 'a'\nnodes = [7]",
+                "a.toml:10: zone[0].nodes: 7; allowed: 1 to 6, each in one zone",
+            ),
+            (
+                "[[zone]]\nname = 'a'\nclients = [1, 1]",
+                "zone[0].clients: 1; allowed: 1 to 4, each in one zone",
+            ),
+            ("[[zone]]\nname = 'a'\n[[zone]]\nname = 'a'", "\"a\"; allowed: a name that no other zone has"),
+            (
+                "[[zone]]\nname = 'a'\nlatency_to.b.fixed.value = '1s'",
+                "\"b\"; allowed: the name of another zone",
+            ),
+        ] {
+            let error = parse(zones).unwrap_err();
+            assert!(error.ends_with(end), "{error}");
+        }
+    }
+}

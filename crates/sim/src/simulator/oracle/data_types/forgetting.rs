@@ -1,0 +1,96 @@
+//! Chooses the changes of data types that a long run can forget, because the others demand the same of the final value.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::datatype::MergedValue;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Siblings;
+
+use super::{DataTypeOracle, contains, has_seen};
+use crate::simulator::workload::changes::{Change, Effect, Path, effect, register_values};
+use crate::simulator::workload::{Obsolete, Truth};
+
+impl DataTypeOracle {
+    /// Returns the acknowledged changes that all `states` of their key contain, except assignments that one of them still holds.
+    pub fn settled(&self, truth: &Truth, states: &BTreeMap<&Key, Vec<&Siblings>>) -> BTreeSet<RequestId> {
+        let mut values: BTreeMap<&Key, Vec<_>> = BTreeMap::new();
+        let mut is_settled = |change: &Change, key| {
+            let Some((key, states)) = states.get_key_value(key) else { return false };
+            let mut is_held = |path: &Path, assigned: &Bytes| {
+                let merged = || states.iter().filter_map(|state| MergedValue::of_any(state)).collect();
+                let values = values.entry(key).or_insert_with(merged);
+                values.iter().any(|value| register_values(value, path).any(|held| held == assigned))
+            };
+            change.is_acked
+                && self.dots(change).all(|dot| states.iter().all(|state| contains(state, dot)))
+                && !matches!(effect(&change.op), Some(Effect::Assign(path, assigned)) if is_held(&path, &assigned))
+        };
+        truth
+            .changes()
+            .iter()
+            .filter(|(change, key)| is_settled(change, key))
+            .map(|(it, _)| it.request)
+            .collect()
+    }
+
+    /// One increment of each counter takes over the sum of the others. Each element keeps two adds, one that no acknowledged remove
+    /// has seen, and a remove for each add that remains.
+    pub fn obsolete(&self, truth: &Truth, settled: &BTreeSet<RequestId>) -> Obsolete {
+        let mut obsolete = Obsolete::default();
+        let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
+        let mut adds: BTreeMap<(usize, Path), BTreeMap<Bytes, Vec<&Change>>> = BTreeMap::new();
+        let mut removes: BTreeMap<(usize, Path), Vec<(Option<Bytes>, &Change)>> = BTreeMap::new();
+        for (change, _) in truth.changes() {
+            let is_settled = change.is_acked
+                && settled.contains(&change.request)
+                && !self.destroyed.contains(&change.request);
+            obsolete.changes.extend(is_settled.then_some(change.request));
+            match effect(&change.op) {
+                Some(Effect::Count(path, amount)) if is_settled => {
+                    let sum = sums.entry((change.key, path)).or_insert((change.request, 0));
+                    *sum = (change.request, sum.1 + amount);
+                }
+                Some(Effect::Add(path, element)) => {
+                    adds.entry((change.key, path)).or_default().entry(element).or_default().push(change);
+                }
+                Some(Effect::Remove(path, element)) => {
+                    removes.entry((change.key, path)).or_default().push((element, change));
+                }
+                _ => {}
+            }
+        }
+        obsolete.sums = sums.into_values().collect();
+        obsolete.changes.retain(|request| !obsolete.sums.contains_key(request));
+        for (set, elements) in &adds {
+            for (element, adds) in elements {
+                let removes = removes.get(set).into_iter().flatten();
+                let removes = removes.filter(|(what, _)| what.as_ref().is_none_or(|what| what == element));
+                self.keep_element(
+                    adds,
+                    &removes.map(|(_, it)| *it).collect::<Vec<_>>(),
+                    &mut obsolete.changes,
+                );
+            }
+        }
+        obsolete
+    }
+
+    /// Takes the changes that one element needs out of `obsolete`.
+    fn keep_element(&self, adds: &[&Change], removes: &[&Change], obsolete: &mut BTreeSet<RequestId>) {
+        let old: Vec<&Change> = adds.iter().copied().filter(|add| obsolete.contains(&add.request)).collect();
+        let unseen = old.iter().rfind(|add| !self.must_be_absent(&[add], removes));
+        old.iter().rev().take(2).chain(unseen).for_each(|add| _ = obsolete.remove(&add.request));
+        let kept: Vec<&Change> =
+            adds.iter().copied().filter(|add| !obsolete.contains(&add.request)).collect();
+        for dot in kept.into_iter().flat_map(|add| self.dots(add)) {
+            let first = removes.iter().find(|remove| remove.is_acked && has_seen(remove, dot));
+            first.iter().for_each(|remove| _ = obsolete.remove(&remove.request));
+        }
+    }
+
+    pub fn forget(&mut self, changes: &BTreeSet<RequestId>) {
+        self.dots.retain(|request, _| !changes.contains(request));
+    }
+}

@@ -1,0 +1,49 @@
+//! Cuts a recording into parts, so that it can be written while the run goes on.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
+
+use super::Recorder;
+use crate::views::trace::recording::Recording;
+
+impl Recorder {
+    /// Returns the steps and samples since the last part, with their messages, and the requests that are over. The next part begins
+    /// with the messages that are still needed. Faults and downtimes come with the last part.
+    pub fn take_part(&mut self, at_ns: u64) -> Recording {
+        self.ops.forget_old(at_ns);
+        let whole = &mut self.recording;
+        let mut part = Recording {
+            nodes: whole.nodes,
+            clients: whole.clients,
+            steps: mem::take(&mut whole.steps),
+            messages: mem::take(&mut whole.messages),
+            message_numbers: mem::take(&mut whole.message_numbers),
+            samples: mem::take(&mut whole.samples),
+            end_ns: at_ns,
+            ..Recording::default()
+        };
+        let mut moved = BTreeMap::new();
+        let of_calls = self.calls.values_mut().flat_map(|call| {
+            [Some(&mut call.request_message), call.response_message.as_mut()].into_iter().flatten()
+        });
+        for index in of_calls.chain(self.under_way.values_mut().flatten()) {
+            *index = *moved.entry(*index).or_insert_with(|| {
+                whole.messages.push(part.messages[*index].clone());
+                whole.message_numbers.push(part.message_numbers[*index]);
+                whole.messages.len() - 1
+            });
+        }
+
+        // The latest request of each client may get another attempt.
+        let latest: BTreeMap<u32, usize> =
+            whole.requests.iter().zip(0..).map(|(it, at)| (it.client, at)).collect();
+        let open: BTreeSet<usize> =
+            latest.into_values().chain(self.calls.values().map(|it| it.request)).collect();
+        for (index, request) in mem::take(&mut whole.requests).into_iter().enumerate() {
+            if open.contains(&index) { &mut whole.requests } else { &mut part.requests }.push(request);
+        }
+        self.calls.values_mut().for_each(|call| call.request = open.range(..call.request).count());
+        self.requests = whole.requests.iter().zip(0..).map(|(it, at)| (it.request.0, at)).collect();
+        part
+    }
+}

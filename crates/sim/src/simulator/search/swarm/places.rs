@@ -1,0 +1,55 @@
+//! Draws zones with their clients, latencies by kind of message, listed homes, and read policies.
+
+use super::pick;
+use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Scenario, Span, ZoneSpec};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(3) == 0 {
+        scenario.cluster.read_policy = ReadPolicySpec::Hedged;
+        scenario.cluster.hedge_after = Span::from_ms(pick(stream, &[0, 0, 1, 30, 1_000]));
+    }
+    if stream.below(4) == 0 {
+        draw_zones(stream, scenario);
+    }
+    let network = &mut scenario.network;
+    let slow =
+        Some(Latency::Exponential { min: Span::default(), mean: Span::from_ms(stream.between(1, 20)) });
+    match stream.below(32) {
+        0 => network.published = Some(PublishedLatencies::LnkdDisk),
+        1 => network.published = Some(PublishedLatencies::Ymmr),
+        2 => network.write = slow,
+        3 => network.ack = slow,
+        4 => network.read = slow,
+        5 => network.response = slow,
+        6 => network.client = slow,
+        _ => {}
+    }
+    if stream.below(16) == 0
+        && !scenario.cluster.old_ring
+        && scenario.cluster.nodes <= scenario.cluster.partitions
+    {
+        draw_homes(stream, scenario);
+    }
+}
+
+fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
+    let zone = |number| ZoneSpec { name: format!("z{number}"), ..ZoneSpec::default() };
+    scenario.zone = (1..=stream.between(2, 4)).map(zone).collect();
+    scenario.cluster.zones = 0;
+    // The first zone often gets more than its share of the nodes.
+    scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
+    let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
+    scenario.network.between_zones = Some(Latency::Exponential { min, mean: Span::from_ms(1) });
+}
+
+/// The homes are unbalanced, but each founder is in at least one list.
+fn draw_homes(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &mut scenario.cluster;
+    for first in 0..cluster.nodes {
+        let mut others: Vec<u32> = (1..=cluster.nodes).collect();
+        let first = others.swap_remove(first as usize);
+        let rest = (1..cluster.n).map(|_| others.swap_remove(stream.index(others.len().min(2))));
+        cluster.homes.push(std::iter::once(first).chain(rest).collect());
+    }
+}

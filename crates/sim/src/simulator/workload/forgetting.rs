@@ -1,0 +1,71 @@
+//! Lets the clients forget old writes. `simulator/checkpoints.rs` decides which.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{Operation, Outcome};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Siblings, Value};
+
+use super::Clients;
+use super::client::{Action, PendingWrite};
+
+/// The writes and changes that a run is about to forget.
+#[derive(Debug, Default)]
+pub(crate) struct Obsolete {
+    /// For some keys, the place of the first write that remains.
+    pub floors: BTreeMap<usize, usize>,
+    pub changes: BTreeSet<RequestId>,
+    /// Increments that stand for the forgotten ones of their counter from now on, each with its new amount.
+    pub sums: BTreeMap<RequestId, i64>,
+}
+
+impl Clients {
+    /// Returns the number of requests that each client has begun.
+    pub(crate) fn requests_begun(&self) -> Vec<u64> {
+        self.clients.iter().map(|client| client.requests).collect()
+    }
+
+    /// Returns whether a client still waits for one of the requests that it had `begun`.
+    pub(crate) fn waits_for_any(&self, begun: &[u64]) -> bool {
+        self.clients
+            .iter()
+            .zip(begun)
+            .any(|(client, begun)| client.pending.is_some() && client.requests == *begun)
+    }
+
+    /// Returns the states whose contexts clients may send later.
+    pub(crate) fn earlier_reads(&self) -> impl Iterator<Item = (usize, &Siblings)> {
+        let reads = self.clients.iter().flat_map(|client| &client.earlier_reads);
+        reads.map(|(key, (answer, _))| (*key, &answer.siblings))
+    }
+
+    /// Returns the writes that are under way, as if their clients had given up now.
+    pub(crate) fn pending_writes(&self) -> impl Iterator<Item = Operation> {
+        self.clients.iter().enumerate().filter_map(|(client, state)| {
+            let pending = state.pending.as_ref()?;
+            let Action::Writing(write) = &pending.action else { return None };
+            Some(self.operation(client, pending.key, write.clone(), (Outcome::Unknown, u64::MAX)))
+        })
+    }
+
+    pub(super) fn operation(
+        &self,
+        client: usize,
+        key: usize,
+        PendingWrite { id, value, seen, what }: PendingWrite,
+        (outcome, ended_ns): (Outcome, u64),
+    ) -> Operation {
+        let (client, key) = (client as u32 + 1, self.keyspace.name(key).to_owned());
+        let (seen, deletes) = (seen.writes, value == Value::Tombstone);
+        Operation { id, client, key, seen, deletes, what, outcome, ended_ns, acked_by: Vec::new() }
+    }
+
+    pub(crate) fn forget(&mut self, obsolete: &Obsolete, is_old: impl Fn(RequestId) -> bool) {
+        self.truth.forget(obsolete, is_old);
+        let truth = &self.truth;
+        self.history.retain(|write| !truth.is_forgotten(write.id));
+        self.overwrites.retain(|write, _| !truth.is_forgotten(*write));
+        self.removals.forget(truth);
+        self.log.forget(truth, obsolete);
+    }
+}

@@ -1,0 +1,125 @@
+//! Represents sets of writes of one key as bits.
+
+/// A set of writes of one key. Each write is represented by its index among the writes of the key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WriteSet {
+    /// The run has forgotten the writes before this index. The set says nothing about them, and has no words for them.
+    floor: usize,
+    /// The first words of the bit set. Most keys have so few writes that their sets need no allocation.
+    first: [u64; WriteSet::FIRST_WORDS],
+    rest: Vec<u64>,
+}
+
+impl WriteSet {
+    const FIRST_WORDS: usize = 4;
+
+    /// `place` comes from [`Truth::place`](super::Truth::place).
+    pub fn insert(&mut self, place: usize) {
+        self.add_word(place / 64, 1 << (place % 64));
+    }
+
+    pub fn contains(&self, place: usize) -> bool {
+        self.word(place / 64) >> (place % 64) & 1 == 1
+    }
+
+    /// `other` must belong to the same key.
+    pub fn join(&mut self, other: &Self) {
+        self.forget_before(other.floor);
+        if self.floor != other.floor {
+            return other.words().for_each(|(at, word)| self.add_word(at, word));
+        }
+        if self.rest.len() < other.rest.len() {
+            self.rest.resize(other.rest.len(), 0);
+        }
+        self.first.iter_mut().zip(&other.first).for_each(|(word, more)| *word |= more);
+        self.rest.iter_mut().zip(&other.rest).for_each(|(word, more)| *word |= more);
+    }
+
+    pub fn is_within(&self, other: &Self) -> bool {
+        self.words_without(other).next().is_none()
+    }
+
+    pub fn without(&self, other: &Self) -> impl Iterator<Item = usize> {
+        self.words_without(other).flat_map(|(at, word)| {
+            (0..64).filter(move |bit| word >> bit & 1 == 1).map(move |bit| at * 64 + bit)
+        })
+    }
+
+    pub(crate) fn remove(&mut self, place: usize) {
+        if self.contains(place) {
+            *self.word_mut(place / 64 - self.floor / 64) ^= 1 << (place % 64);
+        }
+    }
+
+    pub(crate) fn forget_before(&mut self, floor: usize) {
+        if floor > self.floor {
+            let old = std::mem::replace(self, Self { floor, ..Self::default() });
+            old.words().for_each(|(at, word)| self.add_word(at, word));
+        }
+    }
+
+    fn words_without(&self, other: &Self) -> impl Iterator<Item = (usize, u64)> {
+        let left = self.words().map(|(at, word)| (at, word & !other.word(at) & other.remembered(at)));
+        left.filter(|(_, word)| *word != 0)
+    }
+
+    /// Returns the bits of a word that stand for remembered writes.
+    fn remembered(&self, at: usize) -> u64 {
+        let forgotten = self.floor.saturating_sub(at * 64).min(64);
+        u64::MAX.unbounded_shl(forgotten as u32)
+    }
+
+    fn add_word(&mut self, at: usize, word: u64) {
+        let word = word & self.remembered(at);
+        if word != 0 {
+            *self.word_mut(at - self.floor / 64) |= word;
+        }
+    }
+
+    fn word_mut(&mut self, index: usize) -> &mut u64 {
+        let Some(index) = index.checked_sub(Self::FIRST_WORDS) else { return &mut self.first[index] };
+        if self.rest.len() <= index {
+            self.rest.resize(index + 1, 0);
+        }
+        &mut self.rest[index]
+    }
+
+    fn word(&self, at: usize) -> u64 {
+        let Some(index) = at.checked_sub(self.floor / 64) else { return 0 };
+        self.first.get(index).or_else(|| self.rest.get(index - Self::FIRST_WORDS)).copied().unwrap_or(0)
+    }
+
+    fn words(&self) -> impl Iterator<Item = (usize, u64)> {
+        (self.floor / 64..).zip(self.first.iter().chain(&self.rest).copied())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    quickcheck::quickcheck! {
+        fn a_write_set_behaves_like_a_set_of_numbers(a: (Vec<u16>, u16), b: (Vec<u16>, u16), gone: u16) -> bool {
+            let of = |(places, floor): (Vec<u16>, u16)| {
+                let floor = usize::from(floor % 800).saturating_sub(400);
+                let mut places: BTreeSet<usize> = places.iter().map(|place| usize::from(place % 600)).collect();
+                let mut set = WriteSet::default();
+                places.iter().for_each(|place| set.insert(*place));
+                set.forget_before(floor);
+                set.remove((gone % 600).into());
+                places.remove(&(gone % 600).into());
+                (set, places.split_off(&floor), floor)
+            };
+            let ((ours, a, our_floor), (theirs, b, their_floor)) = (of(a), of(b));
+            let (floor, mut both) = (our_floor.max(their_floor), ours.clone());
+            both.join(&theirs);
+            let left: Vec<usize> = a.difference(&b).copied().filter(|place| *place >= floor).collect();
+            (0..700).all(|place| ours.contains(place) == a.contains(&place))
+                && (0..700).all(|at| both.contains(at) == (at >= floor && (a.contains(&at) || b.contains(&at))))
+                && ours.without(&theirs).eq(left.iter().copied())
+                && (ours.is_within(&theirs), ours.is_within(&both)) == (left.is_empty(), true)
+        }
+    }
+}
