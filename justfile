@@ -11,6 +11,10 @@ check:
 test:
     ci/test.sh
 
+# Check and test everything in Python and JavaScript.
+scripts:
+    ci/scripts.sh
+
 # Simulate the cart scenario, and the same with last-write-wins.
 sim seed="42":
     cargo run --release -- sim run sim-scenarios/shopping-cart.toml --seed {{seed}}
@@ -40,6 +44,11 @@ bench-background seconds="40":
 bench-growth:
     bench/growth.sh
 
+# Compare the CPU time of carts as applications with that of the built-in ones (docs/use/testing.md). Needs the Python package.
+bench-applications:
+    cargo build --release -p cartwheel-app --example cart_load
+    python bench/applications.py target/release/examples/cart_load
+
 # Run everything that CI runs for each change.
 ci:
     .ci/run
@@ -55,6 +64,7 @@ ci-full:
     CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
     ci/wasm.sh
     cargo run --release --locked -- paper all
+    ci/scripts.sh ray
 
 # Plant real bugs of similar systems, and check that the simulator finds them.
 museum:

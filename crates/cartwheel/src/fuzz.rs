@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::corpus::Corpus;
-use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz, fuzz_with_corpus};
+use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz_by, fuzz_with_corpus_by};
 use cartwheel_sim::report::Counter;
 use cartwheel_sim::{BUILD, Report, Scenario};
 
@@ -22,10 +22,12 @@ use crate::output::{CommandResult, print_line, print_progress, progress_bar, she
 use crate::scenario;
 use crate::shrink::{self, ShrunkFile, shrink_within};
 use crate::sim::{flaws, swarm_scenario};
+use crate::watch::{self, OrderedLines, Watch};
 
 #[derive(clap::Args)]
 #[command(
-    after_help = "Exit status: 0 if all seeds are as expected, 1 if a seed fails or nothing was checked, 2 on bad input."
+    after_help = "Exit status: 0 if all seeds are as expected, 1 if a seed fails or nothing was checked, 2 on bad input. On SIGINT or \
+                  SIGTERM, the command writes what it has found, and then ends by that signal."
 )]
 pub struct Args {
     /// Run this scenario (a file, or a built-in name) with each seed. By default, each seed determines its own cluster, network, workload
@@ -83,14 +85,19 @@ pub fn run(args: &Args) -> CommandResult {
     // The file is checked now, so that a wrong path is not reported only after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
     let mut corpus = args.corpus.as_deref().map(Corpus::load).transpose()?;
-    let began = Instant::now();
-    let (campaign, ProgressTotals { digests, missed_faults, .. }) =
-        search(args, scenario.as_ref(), corpus.as_mut());
+    for mistake in corpus.iter().flat_map(Corpus::skipped) {
+        print_progress(&format!("skipped       a damaged file of the corpus: {mistake}"));
+    }
+    watch::catch_signals()?;
+    let (began, watch) = (Instant::now(), Watch::default());
+    let (campaign, ProgressTotals { missed_faults, .. }) =
+        search(args, scenario.as_ref(), corpus.as_mut(), &watch);
     let mut findings = collect_findings(args, &campaign, missed_faults, began.elapsed());
-    if args.digests {
-        digests.iter().for_each(|(seed, digest)| print_line(&format!("{seed} {digest}")));
-    } else if !args.json {
+    findings.unfinished = watch.unfinished();
+    if !args.prints_data() {
         print_summary(args, &findings);
+    } else if findings.stopped_by == Some(StopReason::Signal) {
+        findings.stop_note().iter().for_each(print_progress);
     }
     let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &mut findings);
     if args.json {
@@ -124,18 +131,28 @@ fn collect_findings<'a>(
     let failures = campaign.failures.iter().map(|report| Failure {
         report,
         cause: findings::cause(report),
-        replay: replay_command(args, campaign, report.seed),
+        replay: replay_command(args, campaign.mutants.contains_key(&report.seed), report.seed),
         mutant: campaign.mutants.get(&report.seed).map(Scenario::to_file),
         shrunk: None,
     });
     let stopped_by = if campaign.seeds == seeds_planned {
         None
+    } else if watch::signal().is_some() {
+        Some(StopReason::Signal)
     } else if campaign.failures.is_empty() || args.keep_going {
         Some(StopReason::Budget)
     } else {
         Some(StopReason::Failure)
     };
-    Findings { campaign, failures: failures.collect(), seeds_planned, stopped_by, missed_faults, took }
+    Findings {
+        campaign,
+        failures: failures.collect(),
+        seeds_planned,
+        stopped_by,
+        unfinished: Vec::new(),
+        missed_faults,
+        took,
+    }
 }
 
 /// The files include a small scenario for the first failure.
@@ -156,7 +173,7 @@ fn write_files(
     }
     // A CI system may kill this process while it shrinks. The report is therefore written before, and once more with the shrunk scenario. A
     // pipe gets only the final report.
-    let will_shrink = !findings.failures.is_empty() && !args.shrink.is_zero();
+    let will_shrink = !findings.failures.is_empty() && !args.shrink.is_zero() && watch::signal().is_none();
     if !will_shrink || args.junit.as_deref().is_some_and(files::is_replaceable) {
         write_junit(findings)?;
     }
@@ -213,6 +230,7 @@ fn search(
     args: &Args,
     scenario: Option<&Scenario>,
     corpus: Option<&mut Corpus>,
+    watch: &Watch,
 ) -> (Campaign, ProgressTotals) {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds.clone());
@@ -223,12 +241,30 @@ fn search(
     let totals = Mutex::new(ProgressTotals::default());
     let threads = threads(args.threads);
     let new_scenario = |seed| scenario_of_seed(args, scenario, seed);
+    let digests = Mutex::new(OrderedLines::new(seeds.clone()));
+    let run = |scenario: &Scenario, seed| {
+        let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
+        if !report.expectations_hold {
+            // The file of a mutant is written only at the end.
+            let replay = (*scenario == new_scenario(seed))
+                .then(|| format!(" Replay: {}", replay_command(args, false, seed)));
+            let line = format!(
+                "found         seed {seed}: {}.{}",
+                findings::cause(&report),
+                replay.unwrap_or_default()
+            );
+            bar.suspend(|| print_progress(&line));
+        }
+        Some(report)
+    };
     let after_each = |report: &Report| {
+        if args.digests
+            && let Ok(mut digests) = digests.lock()
+        {
+            bar.suspend(|| digests.add(report.seed, format!("{} {}", report.seed, report.trace_digest)));
+        }
         if let Ok(mut totals) = totals.lock() {
             totals.add(report);
-            if args.digests {
-                totals.digests.insert(report.seed, report.trace_digest.clone());
-            }
             // In the swarm, each seed has other faults.
             for sentence in
                 report.missed_faults.iter().filter(|_| scenario.is_some() && args.corpus.is_none())
@@ -240,11 +276,14 @@ fn search(
         }
         end.is_none_or(|end| Instant::now() < end)
     };
-    let campaign = match corpus {
-        Some(corpus) => fuzz_with_corpus(seeds, threads, on_failure, corpus, new_scenario, after_each),
-        None => fuzz(seeds, threads, on_failure, new_scenario, after_each),
-    };
+    let campaign = watch.during(&bar, || match corpus {
+        Some(corpus) => {
+            fuzz_with_corpus_by(seeds, threads, on_failure, corpus, new_scenario, run, after_each)
+        }
+        None => fuzz_by(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
+    });
     bar.finish_and_clear();
+    digests.into_inner().into_iter().for_each(OrderedLines::finish);
     (campaign, totals.into_inner().unwrap_or_default())
 }
 
@@ -253,8 +292,6 @@ struct ProgressTotals {
     simulated_ns: u128,
     failures: u64,
     counters: BTreeSet<Counter>,
-    /// The digest of each seed, for `--digests`.
-    digests: BTreeMap<u64, String>,
     missed_faults: BTreeMap<String, u64>,
 }
 
@@ -304,6 +341,9 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         print_line(&format!("  replay: {replay}"));
     }
     let result = match findings.failures.len() {
+        0 if findings.stopped_by == Some(StopReason::Signal) && campaign.seeds > 0 => {
+            "no seed has failed so far".into()
+        }
         0 => findings.nothing_checked().unwrap_or("every seed is as expected").into(),
         1 => "1 seed fails".into(),
         failed => format!("{failed} seeds fail"),
@@ -312,9 +352,9 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
     print_line(&format!("result        {result}{note}"));
 }
 
-fn replay_command(args: &Args, campaign: &Campaign, seed: u64) -> String {
+fn replay_command(args: &Args, is_mutant: bool, seed: u64) -> String {
     let flaw = args.flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
-    let mutant = campaign.mutants.contains_key(&seed).then(|| mutant_path(args, seed));
+    let mutant = is_mutant.then(|| mutant_path(args, seed));
     let run = match (mutant.as_ref().or(args.scenario.as_ref()), args.data_types) {
         (Some(path), _) => format!("run {}", shell_path(path)),
         (None, true) => "swarm --data-types".to_owned(),

@@ -1,4 +1,5 @@
 mod admin;
+mod app;
 mod backup;
 mod bench;
 mod cert;
@@ -19,7 +20,6 @@ mod real;
 mod record;
 mod replay;
 mod restore;
-mod scenario;
 mod security;
 mod serve;
 mod shrink;
@@ -28,11 +28,13 @@ mod sim;
 mod sweep;
 mod table;
 mod usage;
+mod watch;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cartwheel_allocator as _;
+use cartwheel_scenarios as scenario;
 use clap::{Parser, Subcommand};
 
 /// An always-writable, leaderless key-value store modelled on Amazon's Dynamo, with a simulator that tests it.
@@ -106,6 +108,9 @@ enum Command {
     Paper(paper::Args),
     /// Reduce a failing seed to the smallest scenario file that fails in the same way.
     Shrink(shrink::Args),
+    /// Simulate the visits of the program that has started this command. The Python package uses it.
+    #[command(hide = true)]
+    App,
     /// Print a script that lets a shell complete commands and options.
     ///
     /// For bash, write it to `/etc/bash_completion.d/cartwheel`. For fish, write it to `~/.config/fish/completions/cartwheel.fish`. For zsh,
@@ -141,9 +146,12 @@ fn main() -> ExitCode {
         Command::Sweep(args) => sweep::run(&args),
         Command::Paper(args) => paper::run(&args),
         Command::Shrink(args) => shrink::run(&args),
+        Command::App => app::run(),
         Command::Completions { shell } => manual::completions(shell),
         Command::Man { dir } => manual::man(dir.as_deref()),
     };
     let status = result.unwrap_or_else(|why| output::report_bad_input(&why));
-    output::unwritten_result().map_or(status, |why| output::report_bad_input(&why))
+    let status = output::unwritten_result().map_or(status, |why| output::report_bad_input(&why));
+    watch::end_by_signal();
+    status
 }

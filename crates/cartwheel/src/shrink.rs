@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
@@ -9,9 +10,9 @@ use cartwheel_sim::shrink::{ShrinkResult, shrink};
 use cartwheel_sim::{BUILD, Scenario, run as simulate};
 use serde::Serialize;
 
-use crate::output::{CommandResult, counted, print_line, progress_bar, shell_path};
+use crate::output::{CommandResult, counted, print_line, print_progress, progress_bar, shell_path};
 use crate::sim::{self, flaws};
-use crate::{files, scenario};
+use crate::{files, scenario, watch};
 
 #[derive(clap::Args)]
 #[command(
@@ -55,12 +56,19 @@ pub fn run(args: &Args) -> CommandResult {
 pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<ShrinkResult> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
-    let end = Instant::now().checked_add(budget);
+    let (end, catching) = (Instant::now().checked_add(budget), Once::new());
     let result = shrink(scenario, seed, &|| {
+        // Until the first run has ended, there is nothing to write, so a signal may end the process.
+        catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
-        end.is_none_or(|end| Instant::now() < end)
+        end.is_none_or(|end| Instant::now() < end) && watch::signal().is_none()
     });
     bar.finish_and_clear();
+    if let Some(signal) = watch::signal() {
+        print_progress(&format!(
+            "shrinking was stopped by {signal}; the smallest scenario so far is written"
+        ));
+    }
     result
 }
 

@@ -13,6 +13,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::output::{CommandResult, print_progress, print_report, print_success, progress_bar};
 use crate::record::{Trace, TraceArgs, write_file};
+use crate::table::Table;
 use crate::{operations, scenario};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -81,7 +82,11 @@ pub fn run(command: Command) -> CommandResult {
             run_scenario(scenario, seed, &output)
         }
         Command::List { show: Some(name) } => print_success(&scenario::text(&name)?.trim_end()),
-        Command::List { show: None } => print_success(&scenario::list()?),
+        Command::List { show: None } => {
+            let mut table = Table::new(["scenario", "folder", "about"]);
+            scenario::list()?.into_iter().for_each(|row| table.push(row.into()));
+            print_success(&table)
+        }
         Command::Swarm { seed, data_types, show: true, .. } => {
             let scenario = Scenario { seed: Some(seed), ..swarm_scenario(seed, data_types) };
             print_success(&toml::to_string(&scenario)?.trim_end())

@@ -18,15 +18,17 @@ use cartwheel_sim::fuzz::Shard;
 use self::comparison::ComparisonArgs;
 use self::plan::Plan;
 use self::vary::VariedSetting;
-use crate::data_file::frame::{Cell, Frame};
-use crate::output::{CommandResult, print_line, progress_bar};
+use crate::data_file::frame::{Cell, Frame, json};
+use crate::output::{CommandResult, print_line, print_progress, progress_bar};
+use crate::watch::{self, OrderedLines, Watch};
 use crate::{data_file, fuzz};
 
 #[derive(clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true,
-    after_help = "Exit status: 0 if all runs were made, whatever their results are, 2 on bad input."
+    after_help = "Exit status: 0 if all runs were made, whatever their results are, 2 on bad input. On SIGINT or SIGTERM, the \
+                  command writes the rows that it has, and then ends by that signal."
 )]
 pub struct Args {
     #[command(subcommand)]
@@ -89,9 +91,12 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
     let lines = args.vary.split_first().map(|(_, others)| others.iter().map(|it| it.values.len()).product());
     args.comparison.check(&plan.columns, lines)?;
     let title = scenario.file_stem().unwrap_or_default().to_string_lossy();
+    watch::catch_signals().map_err(|error| error.to_string())?;
     let frame = Frame { rows: run_shard(args, &plan), columns: plan.columns, metadata: plan.metadata };
+    if frame.rows.is_empty() && watch::signal().is_some() {
+        return Ok(());
+    }
     if args.json {
-        (0..frame.rows.len()).for_each(|index| print_line(&frame.json(index)));
         return args.comparison.draw(&frame, &title);
     }
     if let Some(output) = &args.output {
@@ -109,18 +114,37 @@ fn sweep(args: &SweepArgs) -> Result<(), String> {
 fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
     let runs = args.shard.unwrap_or(Shard::WHOLE).seeds(0..plan.runs);
     let template = "{bar:30} {pos}/{len} runs, {per_sec}, {eta} left";
-    let bar = progress_bar(Some(runs.clone().count() as u64), template);
-    let next = Mutex::new(runs);
+    let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
+    let (bar, watch) = (progress_bar(Some(planned), template), Watch::default());
+    let (lines, next) = (Mutex::new(OrderedLines::new(runs.clone())), Mutex::new(runs));
     let take_run = || next.lock().expect("no thread panics while it takes one").next();
-    let work = || {
-        let rows = std::iter::from_fn(take_run).map(|run| (run, plan.run(run)));
-        rows.inspect(|_| bar.inc(1)).collect::<Vec<_>>()
+    let show = |(run, row): &(u64, Vec<Cell>)| {
+        bar.inc(1);
+        if args.json {
+            bar.suspend(|| {
+                lines.lock().expect("no thread panics while it prints").add(*run, json(&plan.columns, row));
+            });
+        }
     };
-    let mut rows: Vec<_> = std::thread::scope(|scope| {
-        let workers: Vec<_> = (0..fuzz::threads(args.threads)).map(|_| scope.spawn(work)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().expect("no run panics")).collect()
+    let work = || {
+        let rows = std::iter::from_fn(take_run).map_while(|run| Some((run, plan.run(run, &watch)?)));
+        rows.inspect(show).collect::<Vec<_>>()
+    };
+    let mut rows: Vec<_> = watch.during(&bar, || {
+        std::thread::scope(|scope| {
+            let workers: Vec<_> = (0..fuzz::threads(args.threads)).map(|_| scope.spawn(work)).collect();
+            workers.into_iter().flat_map(|worker| worker.join().expect("no run panics")).collect()
+        })
     });
     bar.finish_and_clear();
+    lines.into_inner().into_iter().for_each(OrderedLines::finish);
+    if let Some(signal) = watch::signal() {
+        let unfinished: String = watch.unfinished().iter().map(|run| format!("; {run}")).collect();
+        print_progress(&format!(
+            "the sweep was stopped by {signal} after {} of {planned} runs{unfinished}",
+            rows.len()
+        ));
+    }
     rows.sort_by_key(|(run, _)| *run);
     rows.into_iter().map(|(_, row)| row).collect()
 }

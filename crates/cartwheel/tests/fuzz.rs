@@ -76,7 +76,10 @@ fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
         assert!(description.as_str().contains(part.as_str().unwrap()), "{description:?} lacks {part}");
     }
 
-    let annotations = text(output.stderr);
+    let stderr = text(output.stderr);
+    let (found, annotations) = stderr.split_at(stderr.find("::error ").unwrap());
+    assert!(found.contains(&format!("found         seed 0: {cause}")), "{found}");
+    assert!(found.lines().all(|line| line.starts_with("found ")), "no progress: {found}");
     let title = "::error title=seed 0 of ../../cart%3A 100%25 'sure' <1> fails::Two writes got";
     assert!(annotations.starts_with(title), "{annotations}");
     let replay = format!("%0Areplay: {}", shrunk["replay"].as_str().unwrap().replace('%', "%25"));

@@ -28,6 +28,7 @@ use crate::client::ClientInner;
 use crate::connection::{ConnectError, encode_empty, error_text};
 use crate::error::{Error, Fate};
 use crate::node::{Lease, Node};
+use crate::simulation::random_bytes;
 
 /// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would overflow an
 /// [`Instant`].
@@ -198,9 +199,8 @@ impl ClientInner {
     /// that clients that failed at the same time do not all return at the same time.
     fn pause(&self, attempt: u32) -> Duration {
         let longest = self.limits.backoff.saturating_mul(1 << attempt.saturating_sub(1).min(8));
-        let mut random = [0];
-        _ = getrandom::fill(&mut random);
-        longest / 2 + longest / 2 / u32::from(u8::MAX) * u32::from(random[0])
+        let [random] = random_bytes();
+        longest / 2 + longest / 2 / u32::from(u8::MAX) * u32::from(random)
     }
 }
 

@@ -58,7 +58,7 @@ impl Client {
 
     pub(crate) fn new(inner: ClientInner) -> Self {
         let inner = Arc::new(inner);
-        if tokio::runtime::Handle::try_current().is_ok() {
+        if tokio::runtime::Handle::try_current().is_ok() && !crate::simulation::is_running() {
             tokio::spawn(close_idle(Arc::downgrade(&inner)));
         }
         Self { inner }

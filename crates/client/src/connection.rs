@@ -18,11 +18,13 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, Fate, parse_error};
+use crate::simulation;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
 
-trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
+#[allow(missing_docs, reason = "only a hidden module exports it")]
+pub trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Sync + Unpin> Transport for T {}
 
 #[derive(Clone)]
@@ -58,6 +60,9 @@ pub(crate) struct Connection {
 impl Connection {
     /// `address` is `host:port`. The function also authenticates, if the node requires it.
     pub async fn open(address: &str, credentials: Option<&Credentials>) -> Result<Self, ConnectError> {
+        if let Some(connecting) = simulation::connect(address) {
+            return Ok(Self { stream: connecting.await?, buffer: BytesMut::new() });
+        }
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
         let plain = Self { stream: Box::new(tcp), buffer: BytesMut::new() };

@@ -81,6 +81,8 @@ mod put;
 mod query;
 mod quorum;
 mod request_id;
+#[doc(hidden)]
+pub mod simulation;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod tls;

@@ -1,5 +1,7 @@
 use bytes::Bytes;
 
+use crate::simulation::random_bytes;
+
 /// A unique id of a write, which makes it safe to repeat the write: a node that has done the write does not do it again, as
 /// long as it remembers the id.
 ///
@@ -9,13 +11,10 @@ use bytes::Bytes;
 pub struct RequestId(pub u128);
 
 impl RequestId {
-    /// Draws 128 bits from the operating system, so that the id is unique for all practical purposes.
+    /// Draws 128 bits from the operating system, so that the id is unique for all practical purposes. In a simulation, they
+    /// depend on its seed.
     pub fn random() -> Self {
-        let mut id = [0; 16];
-        // Without randomness from the system, TLS and hash maps do not work either.
-        getrandom::fill(&mut id)
-            .unwrap_or_else(|error| panic!("cannot get random bytes from the system: {error}"));
-        Self(u128::from_le_bytes(id))
+        Self(u128::from_le_bytes(random_bytes()))
     }
 
     pub(crate) fn to_field(self) -> Bytes {

@@ -7,22 +7,21 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::Props;
-use cartwheel_core::version::{Context, Policy, Value};
-use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
+use cartwheel_core::version::Value;
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
+use cartwheel_riak::serve::{self, Unavailable, shown_to_client};
 use cartwheel_store::Inspector;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::cluster::{AdminAnswer, AdminError};
-use crate::merged_data_types::with_merged_data_types;
+use crate::http::status_of;
 use crate::metrics::{Metrics, Operation};
 use crate::rejections::Rejections;
-use crate::repeated_writes::without_copies;
 use crate::runtime;
 use crate::security::{Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
@@ -92,92 +91,6 @@ impl ClientApi {
         }
     }
 
-    /// Passes a request to the node, and waits for the response. It fails at once if too many requests are waiting.
-    pub async fn execute(
-        &self,
-        request: RequestId,
-        key: &Key,
-        op: ClientOp,
-        timeout: Option<Duration>,
-    ) -> Result<Answer, ClientError> {
-        // The core checks this, too. But the flight recorder could not read back a deeper operation.
-        if let ClientOp::Update { op, .. } = &op
-            && op.depth() > DEPTH_MAX
-        {
-            return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }));
-        }
-        let operation = Operation::of(&op);
-        let value_bytes = match &op {
-            ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
-            ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
-            _ => None,
-        };
-        // If the client disconnects, the HTTP server drops this function while it waits.
-        let running = self.metrics.begin_request(operation, value_bytes);
-        let (answer, response) = oneshot::channel();
-        let call = ClientCall { request, key: key.clone(), op, timeout, answer };
-        // If the node is stopping, a timeout tells the client that a put may or may not have happened.
-        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
-        let result = match self.client_calls.try_send(call) {
-            Ok(()) => response.await.unwrap_or(stopping),
-            Err(mpsc::error::TrySendError::Closed(_)) => stopping,
-            Err(mpsc::error::TrySendError::Full(_)) => {
-                let limit = u32::try_from(self.client_calls.max_capacity()).unwrap_or(u32::MAX);
-                Err(ClientError::Overloaded { limit })
-            }
-        };
-        let result = result.map(without_copies).map(|answer| with_merged_data_types(answer, request));
-        running.finish(&result);
-        result
-    }
-
-    /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes
-    /// do not have the key. Unless the client insists on a quorum, one copy is enough then.
-    pub async fn read_for_delete(
-        &self,
-        request: RequestId,
-        key: &Key,
-        read: ClientOp,
-        timeout: Option<Duration>,
-    ) -> Result<Answer, ClientError> {
-        let result = self.execute(request, key, read.clone(), timeout).await;
-        let (Err(ClientError::QuorumUnmet { got: 1.., .. }), ClientOp::Get(options)) = (&result, read) else {
-            return result;
-        };
-        if options.r != Quorum::Default {
-            return result;
-        }
-        // One home without the key does not prove that there is nothing to delete.
-        let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..options };
-        self.execute(request, key, ClientOp::Get(options), timeout).await.or(result)
-    }
-
-    /// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed
-    /// earlier changes while it was down, so that value also includes what a get finds.
-    pub async fn update(
-        &self,
-        request: RequestId,
-        key: &Key,
-        change: ClientOp,
-        timeout: Option<Duration>,
-        returns_value: bool,
-    ) -> Result<Answer, ClientError> {
-        let n = if let ClientOp::Update { options, .. } = &change { options.n } else { None };
-        let changed = self.execute(request, key, change, timeout).await?;
-        if !returns_value {
-            return Ok(changed);
-        }
-        let read = ClientOp::Get(ReadOptions { n, ..ReadOptions::default() });
-        let Ok(found) = self.execute(new_request_id(), key, read, timeout).await else {
-            // An error would say that the change has failed.
-            return Ok(changed);
-        };
-        let mut seen = changed.context().0;
-        seen.join(&found.context().0);
-        let siblings = changed.siblings.merge(&found.siblings, Policy::KeepSiblings);
-        Ok(Answer { siblings, seen: Some(Context(seen)), ..changed })
-    }
-
     /// Sends a request that is neither a get nor a put to the server task, and waits for the response.
     pub async fn send_request<T>(
         &self,
@@ -204,11 +117,60 @@ impl ClientApi {
     }
 
     pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<AdminAnswer, AdminError> {
-        self.change(match owner.clone() {
-            Owner::Bucket(bucket) => AdminOp::SetProps { bucket, props },
-            Owner::Type(name) => AdminOp::SetTypeProps { name, props },
-        })
-        .await
+        self.change(owner.op_to_set(props)).await
+    }
+}
+
+impl serve::Node for ClientApi {
+    fn defaults(&self) -> &Defaults {
+        &self.defaults
+    }
+
+    fn value_bytes_max(&self) -> usize {
+        self.bodies.body_bytes_max
+    }
+
+    fn new_request_id(&self) -> RequestId {
+        new_request_id()
+    }
+
+    /// This fails at once if too many requests are waiting.
+    async fn submit(
+        &self,
+        request: RequestId,
+        key: &Key,
+        op: ClientOp,
+        timeout: Option<Duration>,
+    ) -> Result<Answer, ClientError> {
+        let operation = Operation::of(&op);
+        let value_bytes = match &op {
+            ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
+            ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
+            _ => None,
+        };
+        // If the client disconnects, the HTTP server drops this function while it waits.
+        let running = self.metrics.begin_request(operation, value_bytes);
+        let (answer, response) = oneshot::channel();
+        let call = ClientCall { request, key: key.clone(), op, timeout, answer };
+        // If the node is stopping, a timeout tells the client that a put may or may not have happened.
+        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
+        let result = match self.client_calls.try_send(call) {
+            Ok(()) => response.await.unwrap_or(stopping),
+            Err(mpsc::error::TrySendError::Closed(_)) => stopping,
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                let limit = u32::try_from(self.client_calls.max_capacity()).unwrap_or(u32::MAX);
+                Err(ClientError::Overloaded { limit })
+            }
+        };
+        let result = result.map(|answer| shown_to_client(answer, request));
+        running.finish(&result);
+        result
+    }
+
+    async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
+        self.props_of(owner)
+            .await
+            .map_err(|why| Unavailable { status: status_of(&why), message: why.message })
     }
 }
 
@@ -220,8 +182,10 @@ pub(crate) fn new_request_id() -> RequestId {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use cartwheel_core::datatype::{FieldOp, MapOp, Op};
+    use cartwheel_core::datatype::{DEPTH_MAX, FieldOp, MapOp, Op, Refusal};
     use cartwheel_core::{ReadOptions, WriteOptions};
+
+    use cartwheel_riak::serve::Node as _;
 
     use super::*;
     use crate::security::in_process::Node;
@@ -242,7 +206,7 @@ mod tests {
         let (client_calls, _server_task) = ClientCall::channel(REQUESTS_MAX);
         Arc::get_mut(&mut node.api).expect("no client is connected").client_calls = client_calls;
         let key = Key::new(b"carts", b"alice");
-        let get = || node.api.execute(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None);
+        let get = || node.api.submit(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None);
         let mut waiting = Vec::new();
         for number in 0..REQUESTS_MAX {
             let mut request = Box::pin(get());
@@ -260,7 +224,9 @@ mod tests {
         let op = Op::Map((0..DEPTH_MAX).fold(MapOp::default(), nest));
         let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
         let node = Node::new();
-        let answer = node.api.execute(new_request_id(), &Key::new(b"carts", b"alice"), update, None).await;
+        let answer =
+            serve::update(&*node.api, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
+                .await;
         assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX })));
     }
 

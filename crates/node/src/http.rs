@@ -3,7 +3,6 @@
 
 mod admin;
 mod body;
-mod datatype;
 mod header_names;
 mod listings;
 mod pages;
@@ -18,9 +17,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cartwheel_core::id::RequestId;
-use cartwheel_riak::http::{Call, Delete, Put, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::serve::http as serve;
 use http::Request;
 use http::request::Parts;
 use hyper::body::Incoming;
@@ -45,6 +43,7 @@ use self::stream::{ApiResponse, ResponseBody};
 
 #[cfg(test)]
 pub(crate) use admin::ROUTES;
+pub(crate) use admin::status_of;
 
 /// Riak has the same limit. Each metadata field of a key is a header of its own.
 const HEADERS_MAX: usize = 1_000;
@@ -230,45 +229,18 @@ impl ClientApi {
         let response = match call {
             Call::Ping => pong(),
             Call::Resources(resources) => resources.render(),
-            Call::Get(get) => get.render(&self.execute(id, &get.key, get.op(), get.timeout).await),
-            Call::Delete(delete) => self.delete(id, &delete).await?,
-            Call::DataType(call) => self.data_type(id, &call, body).await?,
+            Call::Get(get) => serve::get(self, id, &get).await,
+            Call::Delete(delete) => serve::delete(self, id, &delete).await?,
+            Call::DataType(call) => serve::data_type(self, id, &call, self.bodies.read_json(body)).await?,
             Call::Props(props) => self.props(&props, body).await?,
             Call::List(list) => return self.list(list, reauthorization()).await,
             Call::Index(index) => return self.index(*index, reauthorization()).await,
             Call::Put(put) => {
                 let body = self.bodies.read(body).await?;
-                self.put(id, &put, body.bytes.clone()).await?
+                serve::put(self, id, &put, body.bytes.clone()).await?
             }
         };
         Ok(response.into())
-    }
-
-    async fn put(&self, id: RequestId, put: &Put, body: Bytes) -> Result<Response, RequestFailure> {
-        let key = put.key(id)?;
-        if let Some(read) = put.read_op()
-            && let Some(response) =
-                put.check_preconditions(id, &self.execute(id, &key, read, put.timeout).await)
-        {
-            return Ok(response);
-        }
-        Ok(put.render(&key, &self.execute(id, &key, put.op(body), put.timeout).await))
-    }
-
-    async fn delete(&self, id: RequestId, delete: &Delete) -> Result<Response, RequestFailure> {
-        let context = match delete.context() {
-            Some(context) => context.clone(),
-            None => {
-                let (key, read, timeout) = (&delete.key, delete.read_op(), delete.timeout);
-                let read = match delete.is_conditional() {
-                    true => self.execute(id, key, read, timeout).await,
-                    false => self.read_for_delete(id, key, read, timeout).await,
-                };
-                delete.context_from_read(id, &read)?
-            }
-        };
-        let result = self.execute(id, &delete.key, delete.write_op(context), delete.timeout).await;
-        Ok(delete.render(&result))
     }
 }
 

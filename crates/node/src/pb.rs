@@ -8,11 +8,9 @@
 //! - `session` knows whether the client has to start TLS or to log in first.
 //! - `dispatch` finds the function for each request.
 
-mod datatypes;
 mod dispatch;
 mod incoming;
 mod listings;
-mod objects;
 mod outgoing;
 mod props;
 mod session;

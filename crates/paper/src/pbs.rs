@@ -86,7 +86,7 @@ impl Model {
             for (name, rate) in [("--w-exp", write), ("--ars-exp", others)] {
                 if !(1e-4..=1e3).contains(&rate) {
                     return Err(format!(
-                        "{name}: {rate}; allowed: a rate per millisecond from 0.0001 to 1000"
+                        "{name}: {rate:?}; allowed: a rate per millisecond from 0.0001 to 1000"
                     ));
                 }
             }
@@ -144,7 +144,7 @@ impl Experiment {
 pub fn compare(model: Model, times_ms: &[f64], trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     model.check(trials)?;
     if let Some(ms) = times_ms.iter().find(|ms| !(0.0..=1e9).contains(*ms)) {
-        return Err(format!("--at: {ms}; allowed: 0 to 1000000000 milliseconds"));
+        return Err(format!("--at: {ms:?}; allowed: 0 to 1000000000 milliseconds"));
     }
     let experiment = Experiment::run(model, trials, "pbs", lab);
     let scale = (TRIALS as f64 / trials as f64).sqrt();

@@ -86,7 +86,7 @@ impl Figure {
                 Style::Dashed => page.draw(&plotters::element::DashedPathElement::new(ends, 6, 4, pen))?,
                 Style::Rings => page.draw(&Circle::new((x + 13, y), 5, pen))?,
                 Style::Band => {
-                    page.draw(&Rectangle::new([(x, y - 8), (x + 26, y + 8)], light(BAND).filled()))?
+                    page.draw(&Rectangle::new([(x, y - 8), (x + 26, y + 8)], light(BAND).filled()))?;
                 }
             }
             page.draw(&Text::new(plain(&series.name), (x + 32, y - 6), font(19, FontStyle::Normal)))?;

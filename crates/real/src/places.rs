@@ -83,7 +83,7 @@ impl Places {
         };
         let travel = async |distance: Duration| {
             if !distance.is_zero() {
-                sleep(distance).await
+                sleep(distance).await;
             }
         };
         let ([there, back], end) =

@@ -6,6 +6,7 @@
 //! - [`props`] contains the properties of buckets, for both APIs.
 //! - [`http`] is the HTTP API.
 //! - [`pb`] is the protocol-buffers API.
+//! - [`serve`] runs the steps of a request for a key on any node.
 //!
 //! The texts and the layout of responses follow recorded responses of Riak KV 3.2.3 (`tests/golden/`), because client libraries
 //! compare them.
@@ -19,4 +20,5 @@ mod index_entry;
 pub mod pb;
 pub mod props;
 mod quorum;
+pub mod serve;
 mod vtag;

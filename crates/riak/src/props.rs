@@ -19,7 +19,8 @@ pub use message::{from_message, to_message};
 pub use read::read;
 pub use render::{OwnerProps, render};
 
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::AdminOp;
+use cartwheel_core::membership::{Bucket, Props};
 use serde_json::{Value, json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +30,13 @@ pub enum Owner {
 }
 
 impl Owner {
+    pub fn op_to_set(&self, props: Props) -> AdminOp {
+        match self.clone() {
+            Self::Bucket(bucket) => AdminOp::SetProps { bucket, props },
+            Self::Type(name) => AdminOp::SetTypeProps { name, props },
+        }
+    }
+
     pub fn bucket_type(&self) -> &[u8] {
         match self {
             Self::Bucket(bucket) => &bucket.bucket_type,

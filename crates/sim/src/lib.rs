@@ -17,6 +17,8 @@ mod simulator;
 mod views;
 
 pub use scenario::{Promise, Scenario, ScenarioError, latency};
+#[doc(hidden)]
+pub use simulator::application;
 pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
 pub use simulator::{NodeEvent, Observers};
 pub use simulator::{nemesis, streams, workload};

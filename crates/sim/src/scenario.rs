@@ -1,5 +1,6 @@
 //! Defines scenario files, which describe a cluster, its network, a workload, faults and the expected result in TOML.
 
+mod application;
 mod checks;
 mod counter;
 mod expect;
@@ -21,6 +22,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
 use serde::{Deserialize, Serialize};
 
+pub use application::AppVisit;
 pub use counter::Counter;
 pub use expect::ExpectSpec;
 pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
@@ -81,6 +83,9 @@ pub struct Scenario {
     /// If this list is empty, the visits are chosen at random, as `workload` describes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub visit: Vec<VisitSpec>,
+    /// These are the visits of a shrunk application. Only its own test can run them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub app_visit: Vec<AppVisit>,
     /// Each `[[fault]]` section of the file adds one fault at a fixed time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fault: Vec<Fault>,

@@ -3,6 +3,7 @@
 //! Every run has two phases. In the first phase, clients send requests and faults are injected, while oracles check
 //! what the nodes promise at all times. Then all faults end, and the cluster must converge within a time limit.
 
+pub mod application;
 mod calls;
 mod checkpoints;
 mod client_timeout;
@@ -41,7 +42,7 @@ pub mod workload;
 
 use std::collections::BTreeMap;
 use std::mem;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
@@ -49,6 +50,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest, Ticket};
 use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Input, Outbox, Output};
 
+use self::application::{AppInput, Host};
 use self::calls::Call;
 use self::checkpoints::Checkpoints;
 use self::copy_processes::{CopyEvent, CopyProcesses};
@@ -143,6 +145,7 @@ pub(crate) enum Event {
     MembershipTask { task: usize, attempt: u32 },
     SettingTask { task: usize },
     BeginListing,
+    Application(Box<AppInput>),
     ContinueListing { node: u32, start: u32, call: CallId },
 }
 
@@ -186,6 +189,7 @@ struct Simulator<'a> {
     /// The run stops at this time. Later events remain in the queue.
     stop_at_ns: u64,
     observers: Observers<'a>,
+    host: Option<Box<Host<'a>>>,
     listener: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
 }
 
@@ -238,6 +242,7 @@ impl<'a> Simulator<'a> {
             recorder: None,
             stop_at_ns: u64::MAX,
             observers: Observers::default(),
+            host: None,
             listener: None,
         }
     }
@@ -246,9 +251,13 @@ impl<'a> Simulator<'a> {
         for node in 0..self.scenario.cluster.nodes {
             self.start(node);
         }
-        for client in 0..self.clients.clients() {
-            let next = self.clients.think(client, 0);
-            self.schedule_client(client, next);
+        if self.host.is_some() {
+            self.tell_application(0, AppInput::Start);
+        } else {
+            for client in 0..self.clients.clients() {
+                let next = self.clients.think(client, 0);
+                self.schedule_client(client, next);
+            }
         }
         for (index, fault) in self.scenario.fault.iter().enumerate() {
             self.queue.push(fault.at().ns(), Event::Fault { index });
@@ -265,14 +274,15 @@ impl<'a> Simulator<'a> {
         self.queue.push(self.scenario.duration.ns(), Event::AllFaultsEnd);
         let mut end = self.scenario.duration.ns() + self.scenario.settle.ns();
         while let Some(at) = self.queue.next_time() {
-            let is_over = at > self.stop_at_ns || (at > end && !self.rest.has_begun());
+            let is_over = at > self.stop_at_ns
+                || (at > end && !self.rest.has_begun() && !self.has_application_delayed_settling(at));
             if is_over || self.converged {
                 break;
             }
             self.now = at;
             self.events += 1;
-            if let (Some(progress), 0) = (self.observers.now_ns, self.events % 4_096) {
-                progress.store(at, Ordering::Relaxed);
+            if self.events.is_multiple_of(4_096) && !self.observers.note_progress(at) {
+                break;
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
                 (0..self.processes.len() as u32).for_each(|node| self.update_ring(node));
@@ -344,6 +354,12 @@ impl<'a> Simulator<'a> {
             Event::Timer { node, start } => self.on_timer(node, start),
             Event::Request { node, request } => self.on_request(node, *request),
             Event::Response { call, result } => self.on_response(call, result),
+            Event::Application(input) => self.run_application(*input),
+            Event::Visit { client } if self.host.is_some() => {
+                if self.is_fault_phase() {
+                    self.begin_application_visit(client);
+                }
+            }
             Event::Visit { client } => {
                 if self.is_fault_phase() {
                     let ask = self.clients.begin(client, self.now);
@@ -457,7 +473,11 @@ impl<'a> Simulator<'a> {
                     let op = mem::replace(&mut request.op, StorageOp::Occupied);
                     self.submit(node, StorageRequest { ticket: request.ticket, op });
                 }
-                Output::AdminReply(reply) => self.on_admin_reply(reply),
+                Output::AdminReply(reply) => {
+                    self.on_application_change(reply);
+                    self.on_admin_reply(reply);
+                }
+                Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
                 Output::Coverage(reply) => self.on_listing_reply(reply),
                 Output::StartOver { .. } => starts_over = true,
                 // Simulated nodes need no addresses to reach each other.
@@ -493,7 +513,7 @@ impl<'a> Simulator<'a> {
         let (first, second) = (arrivals.next(), arrivals.next());
         let arrivals = [first, second].map(|after| Some(self.now + after?));
         self.record(|recorder, snapshot| {
-            recorder.record_send(snapshot, (from, to), (traffic, message), arrivals)
+            recorder.record_send(snapshot, (from, to), (traffic, message), arrivals);
         });
         if let Some(second) = second {
             self.schedule(second, Event::Deliver { from, to, traffic, message: message.clone() });
@@ -568,7 +588,7 @@ impl<'a> Simulator<'a> {
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
             }
             CoreEvent::Suspected { node: suspect } => {
-                self.meter.on_suspicion(self.now, *suspect, &self.processes)
+                self.meter.on_suspicion(self.now, *suspect, &self.processes);
             }
             CoreEvent::MemberChanged { .. } => {
                 self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));

@@ -23,10 +23,46 @@ impl Writer {
     }
 }
 
-/// Returns a table whose cells are all text.
-pub fn read(file: impl Read) -> Result<Frame, csv::Error> {
-    let mut reader = csv::Reader::from_reader(file);
-    let columns = reader.headers()?.iter().map(|name| Column::new(name, Kind::Text)).collect();
-    let rows = reader.records().map(|record| Ok(record?.iter().map(Cell::from).collect()));
-    Ok(Frame { columns, rows: rows.collect::<Result<_, csv::Error>>()?, metadata: Metadata::new() })
+/// Returns a table whose cells are all text. It also reads what pandas and spreadsheets make of a table: UTF-16, other separators with
+/// a decimal comma, a column for the index, and empty rows and columns.
+pub fn read(mut file: impl Read) -> Result<Frame, csv::Error> {
+    let mut bytes = Vec::new();
+    file.read_to_end(&mut bytes)?;
+    let text = decode(&bytes);
+    let text =
+        text.split_once('\n').filter(|(first, _)| first.starts_with("sep=")).map_or(&*text, |(_, rest)| rest);
+    let header = text.lines().next().unwrap_or_default();
+    let separator = [b'\t', b';', b',']
+        .into_iter()
+        .max_by_key(|it| header.matches(char::from(*it)).count())
+        .unwrap_or(b',');
+    let mut reader =
+        csv::ReaderBuilder::new().delimiter(separator).trim(csv::Trim::Headers).from_reader(text.as_bytes());
+    let names = reader.headers()?.clone();
+    let named =
+        || names.iter().enumerate().filter(|(_, name)| !name.is_empty() && !name.starts_with("Unnamed: "));
+    let cell = |text: &str| {
+        let with_point = text.replace(',', ".");
+        Cell::from(if separator != b',' && with_point.parse::<f64>().is_ok() { &with_point } else { text })
+    };
+    let mut rows = Vec::new();
+    for record in reader.records() {
+        let record = record?;
+        if record.iter().any(|text| !text.is_empty()) {
+            rows.push(named().map(|(at, _)| cell(&record[at])).collect());
+        }
+    }
+    let columns = named().map(|(_, name)| Column::new(name, Kind::Text)).collect();
+    Ok(Frame { columns, rows, metadata: Metadata::new() })
+}
+
+fn decode(bytes: &[u8]) -> String {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        String::from_utf16_lossy(&Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit)))
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
+    }
 }

@@ -43,7 +43,7 @@ impl Kind {
         match self {
             Self::Int => text.parse::<i64>().ok().map(Cell::from),
             Self::Float => text.parse::<f64>().ok().map(Cell::from),
-            Self::Bool => text.parse::<bool>().ok().map(Cell::from),
+            Self::Bool => text.to_ascii_lowercase().parse::<bool>().ok().map(Cell::from),
             Self::Text => Some(text.into()),
         }
     }
@@ -84,12 +84,12 @@ impl Frame {
     pub fn position(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| column.name == name)
     }
+}
 
-    pub fn json(&self, index: usize) -> String {
-        let cells = self.columns.iter().zip(&self.rows[index]);
-        let cells = cells.map(|(column, cell)| format!("{}:{cell}", Cell::from(column.name.as_str())));
-        format!("{{{}}}", cells.collect::<Vec<_>>().join(","))
-    }
+pub fn json(columns: &[Column], row: &[Cell]) -> String {
+    let cells =
+        columns.iter().zip(row).map(|(column, cell)| format!("{}:{cell}", Cell::from(column.name.as_str())));
+    format!("{{{}}}", cells.collect::<Vec<_>>().join(","))
 }
 
 #[cfg(test)]
@@ -125,6 +125,6 @@ mod tests {
         let columns = vec![Column::new("run", Kind::Int), Column::new("a", Kind::Text)];
         let rows = vec![vec![Cell::from(0), Cell::from("\"")]];
         let frame = Frame { columns, rows, metadata: Vec::new() };
-        assert_eq!(frame.json(0), r#"{"run":0,"a":"\""}"#);
+        assert_eq!(json(&frame.columns, &frame.rows[0]), r#"{"run":0,"a":"\""}"#);
     }
 }

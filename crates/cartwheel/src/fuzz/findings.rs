@@ -9,6 +9,7 @@ use cartwheel_sim::shrink::Symptom;
 use serde::Serialize;
 
 use crate::shrink::ShrunkFile;
+use crate::watch;
 
 pub struct Findings<'a> {
     pub campaign: &'a Campaign,
@@ -16,6 +17,8 @@ pub struct Findings<'a> {
     /// The number of seeds that the campaign would have run without a failure or a time limit.
     pub seeds_planned: u64,
     pub stopped_by: Option<StopReason>,
+    /// One sentence for each seed that a signal has cut off.
+    pub unfinished: Vec<String>,
     /// The number of seeds in which each fault of the scenario never struck.
     pub missed_faults: BTreeMap<String, u64>,
     /// The wall time of all runs, without shrinking.
@@ -40,6 +43,7 @@ pub struct Failure<'a> {
 pub enum StopReason {
     Failure,
     Budget,
+    Signal,
 }
 
 impl Findings<'_> {
@@ -52,6 +56,13 @@ impl Findings<'_> {
         let seeds = self.seeds();
         Some(match self.stopped_by? {
             StopReason::Budget => format!("--budget ended the campaign after {seeds}"),
+            StopReason::Signal => {
+                let unfinished: String = self.unfinished.iter().map(|run| format!("; {run}")).collect();
+                format!(
+                    "the campaign was stopped by {} after {seeds}{unfinished}",
+                    watch::signal().unwrap_or("a signal")
+                )
+            }
             StopReason::Failure => {
                 format!("the failure ended the campaign after {seeds}; --keep-going runs all of them")
             }
@@ -61,6 +72,7 @@ impl Findings<'_> {
     /// Returns why the campaign does not pass, although no seed has failed.
     pub fn nothing_checked(&self) -> Option<&'static str> {
         self.campaign.has_checked_nothing().then_some(match self.campaign.seeds {
+            0 if self.stopped_by == Some(StopReason::Signal) => "nothing was checked: no seed has ended",
             0 => "nothing was checked: this --shard has none of the --seeds",
             _ => "nothing was checked: no guarantee had a case in any seed",
         })
@@ -76,6 +88,7 @@ impl Findings<'_> {
             "seeds": self.campaign.seeds,
             "seeds_planned": self.seeds_planned,
             "stopped_by": self.stopped_by,
+            "unfinished": self.unfinished,
             "simulated_hours": self.simulated_hours(),
             "events": self.campaign.events,
             "acked_writes": self.campaign.acked_writes,

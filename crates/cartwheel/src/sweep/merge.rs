@@ -40,8 +40,11 @@ struct Input {
     has_types: bool,
 }
 
-fn merge(inputs: Vec<Input>) -> Result<Frame, String> {
+fn merge(mut inputs: Vec<Input>) -> Result<Frame, String> {
     check_column_names(&inputs)?;
+    let order =
+        inputs.iter().find(|input| input.has_types).or(inputs.first()).map(|input| usual_order(&input.frame));
+    inputs.iter_mut().for_each(|input| arrange(&mut input.frame, order.as_deref().unwrap_or_default()));
     let metadata = common_metadata(&inputs)?;
     let columns = columns(&inputs)?;
     let mut rows: BTreeMap<i64, (PathBuf, Vec<Cell>)> = BTreeMap::new();
@@ -76,11 +79,40 @@ fn check_column_names(inputs: &[Input]) -> Result<(), String> {
         if let Some(missing) = missing_column(other, first).or_else(|| missing_column(first, other)) {
             return Err(format!("{both} differ: {missing}"));
         }
-        if names(first) != names(other) {
-            return Err(format!("{both} differ in the order of their columns"));
+    }
+    for input in inputs {
+        if let Some((_, name)) =
+            names(input).iter().enumerate().find(|(at, name)| input.frame.position(name) != Some(*at))
+        {
+            return Err(format!("{}: two columns have the name `{name}`", input.path.display()));
         }
     }
     Ok(())
+}
+
+/// Returns the names of the columns as a sweep writes them: the run, the settings, the seed, and the measures. Other columns count
+/// as settings, unless they were added behind the seed of a table that begins with the run.
+fn usual_order(frame: &Frame) -> Vec<String> {
+    let measures: Vec<String> = measures().into_iter().map(|measure| measure.column.name).collect();
+    let first_measure = frame.columns.iter().position(|column| measures.contains(&column.name));
+    let added_from = first_measure.max(frame.position("seed")).filter(|_| frame.position(RUN) == Some(0));
+    let rank = |(at, name): &(usize, String)| match measures.iter().position(|measure| measure == name) {
+        Some(measure) => 3 + measure,
+        None if name == RUN => 0,
+        None if name == "seed" => 2,
+        None if added_from.is_some_and(|from| *at > from) => usize::MAX,
+        None => 1,
+    };
+    let mut names: Vec<(usize, String)> =
+        frame.columns.iter().map(|column| column.name.clone()).enumerate().collect();
+    names.sort_by_key(rank);
+    names.into_iter().map(|(_, name)| name).collect()
+}
+
+fn arrange(frame: &mut Frame, order: &[String]) {
+    let places: Vec<usize> = order.iter().filter_map(|name| frame.position(name)).collect();
+    frame.columns = places.iter().map(|at| frame.columns[*at].clone()).collect();
+    frame.rows.iter_mut().for_each(|row| *row = places.iter().map(|at| row[*at].take()).collect());
 }
 
 /// Ignores tables without metadata. It fails if the tables belong to different sweeps.
@@ -127,9 +159,10 @@ fn parse_rows(path: &Path, columns: &[Column], rows: &[Vec<Cell>]) -> Result<Vec
     let row = |(number, row): (usize, &Vec<Cell>)| {
         let cells = columns.iter().zip(row).map(|(Column { name, kind }, cell)| {
             let text = text(cell);
-            kind.read(&text).ok_or_else(|| {
-                format!("{}:{}: {name}: `{text}`; allowed: {}", path.display(), number + 2, kind.name())
-            })
+            // If a column of whole numbers has an empty cell, pandas saves 12 as `12.0`.
+            kind.read(text.strip_suffix(".0").filter(|_| *kind == Kind::Int).unwrap_or(&text)).ok_or_else(
+                || format!("{}:{}: {name}: `{text}`; allowed: {}", path.display(), number + 2, kind.name()),
+            )
         });
         cells.collect()
     };
@@ -178,6 +211,22 @@ mod tests {
                 .unwrap();
         let kinds: Vec<Kind> = whole.columns.iter().map(|column| column.kind).collect();
         assert_eq!(kinds, [Kind::Int, Kind::Int, Kind::Float]);
+    }
+
+    #[test]
+    fn a_table_that_another_program_has_saved_gives_the_same_rows() {
+        let merged = |text: &str| merge_inputs(vec![texts(text)]).unwrap();
+        let clean =
+            merged("run,r,seed,as_expected,availability,lost_writes\n0,1,7,true,0.5,\n1,2,7,false,1.0,12\n");
+        for text in [
+            ",run,r,seed,as_expected,availability,lost_writes\n0,0,1,7,True,0.5,\n1,1,2,7,False,1.0,12.0\n",
+            "\u{feff}sep=;\r\nrun;r;seed;as_expected;availability;lost_writes;\r\n0;1;7;TRUE;0,5;;\r\n1;2;7;FALSE;1;12;\r\n;;;;;;\r\n",
+            "as_expected,availability,lost_writes,r,run,seed\nfalse,1.0,12,2,1,7\ntrue,0.5,,1,0,7\n",
+        ] {
+            assert_eq!(merged(text), clean, "{text}");
+        }
+        let two = merge_inputs(vec![texts("seed,run,r\n7,0,1\n"), texts("r,seed,run\n2,8,1\n")]).unwrap();
+        assert_eq!(two, merged("run,r,seed\n0,1,7\n1,2,8\n"));
     }
 
     #[test]

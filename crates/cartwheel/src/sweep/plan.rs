@@ -13,6 +13,7 @@ use super::vary::VariedSetting;
 use crate::data_file::frame::{Cell, Column, Kind, Metadata, RUN, count};
 use crate::output::quoted;
 use crate::scenario;
+use crate::watch::Watch;
 
 const COMBINATIONS_MAX: usize = 100_000;
 
@@ -40,7 +41,7 @@ impl Plan {
         let file = path.display().to_string();
         let text = scenario::read(path)?;
         // The unchanged file is checked first, because its error messages contain line numbers.
-        Scenario::parse(&file, &text).map_err(|error| error.to_string())?;
+        scenario::parse(path, &text)?;
         let base = parse_without_seed(&text).map_err(|error| format!("{file}: {}", error.message()))?;
         let cells: Vec<Vec<Cell>> = varied.iter().map(VariedSetting::cells).collect();
         let (mut scenarios, mut settings) = (Vec::new(), Vec::new());
@@ -56,16 +57,17 @@ impl Plan {
         Ok(Self { scenarios, settings, seeds, measures, runs, columns, metadata })
     }
 
-    pub fn run(&self, run: u64) -> Vec<Cell> {
+    /// Returns `None` if the sweep was stopped.
+    pub fn run(&self, run: u64, watch: &Watch) -> Option<Vec<Cell>> {
         let seeds = self.seeds.end - self.seeds.start;
         let (combination, seed) = ((run / seeds) as usize, self.seeds.start + run % seeds);
-        let report = cartwheel_sim::run(&self.scenarios[combination], seed);
+        let report = watch.run(&format!("run {run} (seed {seed})"), &self.scenarios[combination], seed)?;
         let mut row = Vec::with_capacity(self.columns.len());
         row.push(count(run));
         row.extend(self.settings[combination].iter().cloned());
         row.push(count(seed));
         row.extend(self.measures.iter().map(|measure| measure.cell(&report)));
-        row
+        Some(row)
     }
 }
 

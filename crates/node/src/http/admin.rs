@@ -220,7 +220,7 @@ async fn parse<T: DeserializeOwned>(
         .map_err(|error| invalid(format!("the body is not what it should be: {error}")))
 }
 
-pub(super) fn status_of(refused: &AdminError) -> StatusCode {
+pub(crate) fn status_of(refused: &AdminError) -> StatusCode {
     match refused.error.as_str() {
         "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
         "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,

@@ -37,6 +37,12 @@ pub(super) struct BufferedBody {
     reserved: OwnedSemaphorePermit,
 }
 
+impl AsRef<Bytes> for BufferedBody {
+    fn as_ref(&self) -> &Bytes {
+        &self.bytes
+    }
+}
+
 impl BodyLimits {
     pub(super) async fn read(&self, body: &mut RequestBody) -> Result<BufferedBody, Refusal> {
         self.read_up_to(body, self.body_bytes_max).await

@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::Command;
 
-use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Policy, Siblings, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError};

@@ -1,13 +1,17 @@
 use bytes::Bytes;
-use cartwheel_riak::pb::message::RpbGetServerInfoResp;
-use cartwheel_riak::pb::{Refusal, Request, bucket_of, code};
+use cartwheel_riak::pb::message::{
+    RpbGetBucketKeyPreflistReq, RpbGetBucketKeyPreflistResp, RpbGetServerInfoResp,
+};
+use cartwheel_riak::pb::{Refusal, Request, bucket_of, code, key_of};
 use cartwheel_riak::props::Owner;
+use cartwheel_riak::serve::pb as serve;
 
 use super::outgoing::ResponseWriter;
-use super::{RequestFailure, datatypes, listings, objects, props};
+use super::{RequestFailure, listings, props};
 use crate::client_api::ClientApi;
 use crate::metrics::RIAK_VERSION;
 use crate::security::{Access, Origin, Principal, Reauthorization};
+use crate::server::NodeRequest;
 
 /// Checks first that `principal` may make this request.
 pub(super) async fn run(
@@ -22,13 +26,13 @@ pub(super) async fn run(
     match request {
         Request::Ping => out.send_bare(code::PING_RESP),
         Request::GetServerInfo => out.send(&server_info(api)).await?,
-        Request::Get(request) => out.send(&objects::get(api, &request).await?).await?,
-        Request::Put(request) => out.send(&objects::put(api, *request).await?).await?,
+        Request::Get(request) => out.send(&serve::get(api, &request).await?).await?,
+        Request::Put(request) => out.send(&serve::put(api, *request).await?).await?,
         Request::Del(request) => {
-            objects::delete(api, &request).await?;
+            serve::delete(api, &request).await?;
             out.send_bare(code::DEL_RESP);
         }
-        Request::Preflist(request) => out.send(&objects::preflist(api, &request).await?).await?,
+        Request::Preflist(request) => out.send(&preflist(api, &request).await?).await?,
         Request::ListBuckets(request) => listings::buckets(api, reauthorization(), &request, out).await?,
         Request::ListKeys(request) => listings::keys(api, reauthorization(), &request, out).await?,
         Request::Index(request) => listings::index(api, reauthorization(), &request, out).await?,
@@ -54,11 +58,11 @@ pub(super) async fn run(
             props::set(api, Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
             out.send_bare(code::SET_BUCKET_RESP);
         }
-        Request::DtFetch(request) => out.send(&datatypes::fetch(api, &request).await?).await?,
-        Request::DtUpdate(request) => out.send(&datatypes::update(api, *request).await?).await?,
-        Request::CounterGet(request) => out.send(&datatypes::get_counter(api, &request).await?).await?,
+        Request::DtFetch(request) => out.send(&serve::fetch(api, &request).await?).await?,
+        Request::DtUpdate(request) => out.send(&serve::update(api, *request).await?).await?,
+        Request::CounterGet(request) => out.send(&serve::get_counter(api, &request).await?).await?,
         Request::CounterUpdate(request) => {
-            out.send(&datatypes::update_counter(api, &request).await?).await?;
+            out.send(&serve::update_counter(api, &request).await?).await?;
         }
         Request::MapRed(_) => return Err(unsupported("MapReduce")),
         // The session handles these messages, so they never get here.
@@ -67,6 +71,16 @@ pub(super) async fn run(
         }
     }
     Ok(())
+}
+
+/// Returns the homes of a key, with fallbacks instead of the suspected ones.
+async fn preflist(
+    api: &ClientApi,
+    request: &RpbGetBucketKeyPreflistReq,
+) -> Result<RpbGetBucketKeyPreflistResp, Refusal> {
+    let key = key_of(request.bucket_type.as_deref(), &request.bucket, &request.key)?;
+    let preflist = api.send_request(|answer| NodeRequest::PreferenceList(key, answer)).await;
+    Ok(RpbGetBucketKeyPreflistResp { preflist: preflist.map_err(|refused| Refusal::Other(refused.message))? })
 }
 
 fn unsupported(what: &'static str) -> RequestFailure {

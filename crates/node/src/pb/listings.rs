@@ -8,6 +8,7 @@ use cartwheel_riak::pb::message::{
     RpbListKeysReq, RpbListKeysResp,
 };
 use cartwheel_riak::pb::{Index, Refusal, list_buckets, list_keys, listing_refusal};
+use cartwheel_riak::serve::Node;
 
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
@@ -118,7 +119,7 @@ async fn send_bodies(
     for entry in entries {
         parts.reauthorization.check()?;
         let (key, op) = index.read(entry);
-        let answer = api.execute(new_request_id(), &key, op, None).await.map_err(Refusal::from)?;
+        let answer = api.submit(new_request_id(), &key, op, None).await.map_err(Refusal::from)?;
         if let Some(object) = Index::object(&key, &answer)? {
             out.send(&RpbIndexBodyResp { objects: vec![object], ..RpbIndexBodyResp::default() }).await?;
         }

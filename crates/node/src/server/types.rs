@@ -1,7 +1,5 @@
 //! Reports bucket types, and the effective properties of buckets.
 
-use cartwheel_core::membership::Props;
-use cartwheel_core::version::Policy;
 use cartwheel_core::{ClientError, Key};
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
@@ -34,18 +32,9 @@ impl Server {
 
     fn props_of_any(&self, owner: &Owner) -> OwnerProps {
         let status = self.node.status();
-        let cluster = status.cluster();
-        let (props, effective_props) = match owner {
-            Owner::Bucket(bucket) => (cluster.props_with_type(bucket), status.effective_props(bucket)),
-            Owner::Type(name) => {
-                let props = cluster.props_of_type(name).cloned();
-                (props.unwrap_or_else(Props::default), status.effective_props_of_type(name))
-            }
-        };
-        let riak_defaults = status.effective_props_of_type(Key::DEFAULT_TYPE).policy == Policy::OneValue;
         // In Riak, one member (the claimant) is responsible for types. Here any member will do, but all nodes must name
         // the same one.
-        let claimant = cluster.active().next().map(|node| self.peers.name(node)).unwrap_or_default();
-        OwnerProps { props, effective_props, is_active: true, claimant, riak_defaults }
+        let claimant = status.cluster().active().next().map(|node| self.peers.name(node)).unwrap_or_default();
+        OwnerProps::of(&status, owner, claimant)
     }
 }

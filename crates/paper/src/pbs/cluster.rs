@@ -147,7 +147,7 @@ impl Cluster {
             for output in outbox.drain() {
                 match output {
                     Output::Reply(reply) => {
-                        answer = Some((reply.call, reply.result.expect("no request fails")))
+                        answer = Some((reply.call, reply.result.expect("no request fails")));
                     }
                     Output::Send { to, message } => {
                         let (from, to) = (NodeId(node as u64 + 1), to.0 as usize - 1);
@@ -180,7 +180,7 @@ impl Cluster {
                 self.completions.push_back(StorageCompletion::Synced { through: ticket });
             }
             StorageOp::SaveCluster { .. } => {
-                self.completions.push_back(StorageCompletion::Saved { ticket, result: Ok(()) })
+                self.completions.push_back(StorageCompletion::Saved { ticket, result: Ok(()) });
             }
             _ => {}
         }

@@ -1,6 +1,6 @@
 use cartwheel_core::membership::{EffectiveProps, Props};
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Key, Quorum};
+use cartwheel_core::{Key, Quorum, Status};
 use serde_json::{Map, Value, json};
 
 use super::read::{stored_switch, stored_value};
@@ -18,6 +18,22 @@ pub struct OwnerProps {
     pub claimant: String,
     /// This applies only to untyped buckets.
     pub riak_defaults: bool,
+}
+
+impl OwnerProps {
+    /// Returns the properties as a node with this `status` knows them, even if the bucket type is not active.
+    pub fn of(status: &Status<'_>, owner: &Owner, claimant: String) -> Self {
+        let cluster = status.cluster();
+        let (props, effective_props) = match owner {
+            Owner::Bucket(bucket) => (cluster.props_with_type(bucket), status.effective_props(bucket)),
+            Owner::Type(name) => {
+                let props = cluster.props_of_type(name).cloned();
+                (props.unwrap_or_else(Props::default), status.effective_props_of_type(name))
+            }
+        };
+        let riak_defaults = status.effective_props_of_type(Key::DEFAULT_TYPE).policy == Policy::OneValue;
+        Self { props, effective_props, is_active: true, claimant, riak_defaults }
+    }
 }
 
 /// Returns all properties of `owner` by name: those that Riak returns, and all others that were set.

@@ -126,6 +126,14 @@ impl Scenario {
                 return Err((key, message.into()));
             }
         }
+        for (index, visit) in self.app_visit.iter().enumerate() {
+            check_range(
+                &format!("app_visit[{index}].client"),
+                visit.client,
+                1..=workload.clients,
+                Some(&clients),
+            )?;
+        }
         let visits: BTreeSet<_> = self.visit.iter().map(|visit| (visit.at, visit.client)).collect();
         match workload.requests.listed.iter().position(|it| !visits.contains(&(it.at, it.client))) {
             Some(index) => {

@@ -36,7 +36,7 @@ impl Scenario {
             let Some(Value::Table(values)) = whole.get(section) else { continue };
             write_section(&mut text, section, values, &Table::new());
         }
-        for list in ["zone", "visit", "fault"] {
+        for list in ["zone", "visit", "app_visit", "fault"] {
             for entry in whole.get(list).and_then(Value::as_array).into_iter().flatten() {
                 write_entry(&mut text, list, entry);
             }

@@ -5,7 +5,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event as CoreEvent, Input, Key, Needs};
 
 use super::event_seeds::{EventPlace, EventSeed, Subject};
-use super::workload::{NextStep, OutgoingRequest};
+use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
 use super::{Event, Simulator};
 use crate::scenario::{Counter, Span};
 
@@ -46,14 +46,17 @@ impl Simulator<'_> {
         self.queue.push(at, Event::Response { call, result });
     }
 
-    pub(super) fn send_request(&mut self, client: usize, ask: OutgoingRequest) {
+    pub(super) fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
         let call = self.next_call();
         let node = ask.node as u32;
         let seed = self.event_seeds.seed(self.now, EventPlace::Request { node }, Subject::key(&ask.key));
         let [distance, _] = self.network.sites.round_trip(client, ask.node);
         let arrives_ns =
             self.now + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
-        let expires_ns = self.call_expires_ns(arrives_ns, ask.timeout);
+        // The client of an application has its own timeouts.
+        let from_ns =
+            if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
+        let expires_ns = self.call_expires_ns(from_ns, ask.timeout);
         self.calls.insert(
             call,
             Call {
@@ -77,12 +80,14 @@ impl Simulator<'_> {
             self.schedule(after.ns(), Event::ClientCrash { call });
         }
         if let [true, _] = self.network.cuts_off(client, node) {
-            return self.lose_client_message(call, expires_ns);
+            self.lose_client_message(call, expires_ns);
+            return call;
         }
         self.queue.push(arrives_ns, Event::Request { node, request: Box::new(request) });
         if self.processes[node as usize].paused_until_ns > self.now {
             self.queue.push(expires_ns, Event::ClientTimeout { call });
         }
+        call
     }
 
     /// The client notices nothing, and waits until its attempt expires. If its timeout is long, it gives up a usual timeout after
@@ -158,7 +163,11 @@ impl Simulator<'_> {
 
     pub(super) fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
         self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
-        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(&call) else { return };
+        let id = call;
+        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(&id) else { return };
+        if self.host.is_some() {
+            return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
+        }
         match &result {
             Some(Err(error)) => self.explain_failure(&call, Some(error)),
             None if has_reached_node => {
@@ -177,7 +186,7 @@ impl Simulator<'_> {
     pub(super) fn schedule_client(&mut self, client: usize, next: NextStep) {
         self.measure_finished_request();
         match next {
-            NextStep::Ask(ask) => self.send_request(client, ask),
+            NextStep::Ask(ask) => _ = self.send_request(client, ask),
             NextStep::Think(pause) => self.schedule(pause, Event::Visit { client }),
             NextStep::Rest => {}
         }

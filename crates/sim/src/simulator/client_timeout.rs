@@ -4,6 +4,7 @@
 use cartwheel_core::ClientError;
 use cartwheel_core::id::CallId;
 
+use super::workload::AttemptFailure;
 use super::{Call, Event, Simulator};
 use crate::scenario::Span;
 
@@ -28,6 +29,11 @@ impl Simulator<'_> {
     /// Ends an attempt, unless the client has received the response. The node may carry out the request later, but the
     /// client ignores the response.
     pub(super) fn expire_call(&mut self, call: CallId) {
+        if self.host.is_some() {
+            let Some(running) = self.calls.remove(&call) else { return };
+            self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
+            return self.end_application_call(call, &running, Err(AttemptFailure::Disconnected), true);
+        }
         let Some(client) = self.abandon_call(call) else { return };
         self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
         let timeout = ClientError::Timeout { needed: 1, got: 0 };

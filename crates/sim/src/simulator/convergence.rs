@@ -37,7 +37,7 @@ impl Simulator<'_> {
             self.continue_rest();
         } else if self.pending_work().next().is_none() {
             self.report_drained();
-            if self.homes_agree() && self.finish_listings() {
+            if self.homes_agree() && self.finish_application() && self.finish_listings() {
                 self.begin_rest();
             } else if needs_reads {
                 self.read_keys(KEYS_PER_CHECK);
@@ -66,7 +66,10 @@ impl Simulator<'_> {
 
     /// Describes everything that must end before the cluster can have converged, in a few words each.
     pub(super) fn pending_work(&self) -> impl Iterator<Item = String> {
-        let users = [("clients wait", self.clients.is_quiet()), ("operators wait", self.operator.is_idle())];
+        let users = [
+            ("clients wait", self.clients.is_quiet() && !self.is_application_busy()),
+            ("operators wait", self.operator.is_idle()),
+        ];
         let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
         let existing = self.processes.iter().zip(1..).filter(|(process, _)| process.exists);
         let nodes = existing.flat_map(|(process, node)| self.work_of(process, node));

@@ -1,6 +1,6 @@
 //! Runs a scenario, and passes what happens to the program as it comes.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::Simulator;
 use crate::scenario::Scenario;
@@ -14,12 +14,22 @@ use crate::views::trace::Recording;
 pub struct Observers<'a> {
     /// The run regularly stores its simulated time here, in nanoseconds.
     pub now_ns: Option<&'a AtomicU64>,
+    /// The run ends soon after this has become true. Its report then says nothing.
+    pub is_stopped: Option<&'a AtomicBool>,
     /// This gets each operation when it ends.
     pub on_operation: Option<&'a mut dyn FnMut(&OperationRow<'_>)>,
     /// This gets the recording in consecutive parts, for a [`TraceWriter`](crate::trace::TraceWriter).
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
     /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
     pub wants_whole_recording: bool,
+}
+
+impl Observers<'_> {
+    /// Returns whether the run goes on.
+    pub(super) fn note_progress(&self, now_ns: u64) -> bool {
+        self.now_ns.inspect(|it| it.store(now_ns, Ordering::Relaxed));
+        !self.is_stopped.is_some_and(|it| it.load(Ordering::Relaxed))
+    }
 }
 
 /// Runs `scenario` like [`run`](super::run), and calls the observers.

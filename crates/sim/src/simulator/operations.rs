@@ -5,7 +5,7 @@ use cartwheel_core::version::Siblings;
 
 use super::Simulator;
 use super::workload::{FinishedRequest, WriteSet};
-use crate::scenario::{Counter, KindSpec};
+use crate::scenario::Counter;
 use crate::views::operations::{OperationRow, Staleness};
 
 impl Simulator<'_> {
@@ -17,7 +17,7 @@ impl Simulator<'_> {
         let mut staleness = None;
         if let (Some(answer), "get") = (&request.answer, kind) {
             self.meter.on_get(answer);
-            if !matches!(self.scenario.workload.kind, KindSpec::DataTypes { .. }) {
+            if self.clients.log.is_plain(key) {
                 staleness = Some(self.staleness(key, start_ns, &answer.siblings));
                 if staleness.is_some_and(|it| it.versions > 0) {
                     self.count(Counter::StaleReads);

@@ -287,6 +287,8 @@ impl Oracle {
                 }
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
+            // The oracle knows only the queries that the built-in workload makes.
+            Input::Coverage(_) if self.data_types.is_of_application => {}
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request),
             Input::Admin(request) => self.findings.one_value.on_request(snapshot.at_ns, &request.op),
             Input::Storage(_) | Input::Timeout => {}

@@ -51,7 +51,7 @@ impl Simulator<'_> {
             timeline: self.timeline.finish(self.now),
             ..Report::default()
         };
-        report.judge(verdict, self.scenario)
+        report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
     }
 
     /// Compares the disks with the writes of the clients, and completes the findings and the counters.

@@ -346,6 +346,10 @@ impl Simulator<'_> {
             StorageOp::Apply { key, update } if !fails => {
                 StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
             }
+            StorageOp::Scan { scan } if !fails && let Some(host) = &self.host => StorageCompletion::Found {
+                ticket,
+                result: Ok(self.processes[node as usize].disk.scan(&scan, host.indexer)),
+            },
             op => self.processes[node as usize].disk.execute(ticket, op, fails),
         };
         self.finish_job(node);

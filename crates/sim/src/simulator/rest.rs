@@ -84,7 +84,7 @@ impl Simulator<'_> {
         let r =
             if self.scenario.read_policy() == ReadPolicy::AllAtOnce { Quorum::Default } else { Quorum::All };
         for _ in 0..count {
-            let key = self.rest.reads as usize % self.clients.keys().len();
+            let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else { return };
             let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
             let call = self.next_call();
             self.read_key(call, node, key, ReadOptions { r, ..ReadOptions::default() });

@@ -3,6 +3,7 @@
 //! All workloads share one loop ([`Clients`]). At the time of a visit, the client chooses a key, sends its requests,
 //! retries them at other nodes, and records the outcome. The workloads differ in how a visit changes the value.
 
+mod application;
 mod arrivals;
 pub(crate) mod changes;
 mod client;
@@ -24,12 +25,15 @@ mod writes;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 pub use crate::former_names::{Ask, Next, Places};
+pub(crate) use application::AppAttempt;
 pub(crate) use client::FinishedRequest;
 pub use client::{NextStep, OutgoingRequest};
 pub use clients::Clients;
 pub(crate) use forgetting::Obsolete;
 pub(crate) use keyspace::Keyspace;
-pub(crate) use tally::{AttemptFailure, Tally};
+#[doc(hidden)]
+pub use tally::AttemptFailure;
+pub(crate) use tally::Tally;
 pub use truth::Truth;
 pub use value::write_id;
 pub use write_set::WriteSet;

@@ -115,7 +115,7 @@ impl Report {
     pub const EXAMPLES_MAX: usize = 20;
 
     /// Completes the measurements of a run with the result of the checker, and compares them with the expectations.
-    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario) -> Self {
+    pub(crate) fn judge(mut self, verdict: Verdict, scenario: &Scenario, keys: u64) -> Self {
         let attempted = self.gets.attempted + self.puts.attempted;
         let succeeded = self.gets.succeeded + self.puts.succeeded;
         self.availability = succeeded as f64 / attempted as f64;
@@ -128,7 +128,7 @@ impl Report {
         let lost = Violations { count: self.lost_writes, examples: self.lost.clone() };
         self.oracles
             .insert(NO_LOST_ACK.into(), lost.ruling(self.acked_writes, "no plain write was acknowledged"));
-        self.oracles.insert(CONVERGE.into(), self.convergence(scenario));
+        self.oracles.insert(CONVERGE.into(), self.convergence(scenario, keys));
         let is_green = self.judgement.is_green() && self.oracles.values().all(|it| it.violations() == 0);
         self.verdict = if is_green { "green" } else { "red" }.to_string();
         self.expectations = self.check_expectations(scenario);
@@ -136,7 +136,7 @@ impl Report {
         self
     }
 
-    fn convergence(&self, scenario: &Scenario) -> Ruling {
+    fn convergence(&self, scenario: &Scenario, keys: u64) -> Ruling {
         let converges = scenario.cluster.converges();
         let diverged =
             self.diverged.iter().filter(|_| converges).map(|it| format!("replicas of {} differ", it.key));
@@ -144,8 +144,7 @@ impl Report {
         let others = self.unfinished.len() as u64 + u64::from(hints.is_some());
         let examples =
             diverged.chain(hints).chain(self.unfinished.clone()).take(Self::EXAMPLES_MAX).collect();
-        let (diverged, keys) =
-            if converges { (self.diverged_keys, scenario.workload.keys.into()) } else { (0, 0) };
+        let (diverged, keys) = if converges { (self.diverged_keys, keys) } else { (0, 0) };
         Violations { count: diverged + others, examples }
             .ruling(keys, "neither anti-entropy nor read repair is on")
     }

@@ -12,6 +12,8 @@ mod shiviz;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 pub use crate::former_names::{Shown, Testimony, Witness};
+#[doc(hidden)]
+pub use datatype::operation as operation_in_words;
 pub use datatype::value as data_type_in_words;
 pub use describe::fault as fault_in_words;
 pub use describe::text_of;

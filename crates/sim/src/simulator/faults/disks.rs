@@ -58,7 +58,8 @@ impl Simulator<'_> {
     ) -> Strike {
         let mut strike = Err("the node did not hold the key");
         for key in keys {
-            let key = self.clients.keys()[*key as usize].clone();
+            // An application may have fewer keys than the workload.
+            let Some(key) = self.clients.keys().get(*key as usize).cloned() else { continue };
             if lose(&mut self.processes[node as usize].disk, &key) {
                 self.count(counter);
                 strike = Ok(());

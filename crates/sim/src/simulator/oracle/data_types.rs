@@ -34,6 +34,8 @@ pub struct DataTypeOracle {
     dots: BTreeMap<RequestId, BTreeSet<Dot>>,
     /// All homes of a key must hold the same value at the end.
     converges: bool,
+    /// The oracle knows only the changes that the built-in workload makes.
+    pub is_of_application: bool,
     /// The changes whose last copy a fault has destroyed.
     pub destroyed: BTreeSet<RequestId>,
 }
@@ -59,7 +61,7 @@ impl DataTypeOracle {
     }
 
     pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        let changes = snapshot.truth.changes();
+        let changes = if self.is_of_application { &[] } else { snapshot.truth.changes() };
         let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
         findings.count(Promise::Merged, changes.len());
         for (at, key) in keys {

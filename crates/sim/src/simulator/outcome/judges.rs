@@ -8,6 +8,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::{ClientError, ClientOp, Needs};
 
 use crate::simulator::network::LinkFault;
+use crate::simulator::workload::OutgoingRequest;
 use crate::simulator::{Call, Simulator};
 
 /// A write without faults takes at most this long: a few messages and syncs, none of which is slow enough to be an outage.
@@ -70,15 +71,23 @@ impl Simulator<'_> {
 
     /// Tells the client of a failed write what the write would have needed. Without `error`, the connection broke.
     pub(in crate::simulator) fn explain_failure(&mut self, call: &Call, error: Option<&ClientError>) {
-        let request = self.clients.ask(call.client);
-        let (ClientOp::Put { options, .. } | ClientOp::Update { options, .. }) = &request.op else { return };
+        if let Some(failure) = self.failure_of(call, &self.clients.ask(call.client), error) {
+            self.clients.explain_failure(call.client, failure);
+        }
+    }
+
+    pub(in crate::simulator) fn failure_of(
+        &self,
+        call: &Call,
+        request: &OutgoingRequest,
+        error: Option<&ClientError>,
+    ) -> Option<Failure> {
+        let (ClientOp::Put { options, .. } | ClientOp::Update { options, .. }) = &request.op else {
+            return None;
+        };
         let statuses = || self.processes.iter().filter_map(|process| process.status());
-        let Some(status) = self.processes[call.node as usize].status().or_else(|| statuses().next()) else {
-            return;
-        };
-        let Ok(needs) = Needs::of_write(options, &status.effective_props_of_key(&request.key)) else {
-            return;
-        };
+        let status = self.processes[call.node as usize].status().or_else(|| statuses().next())?;
+        let needs = Needs::of_write(options, &status.effective_props_of_key(&request.key)).ok()?;
         // If the properties of the bucket or the ring have changed meanwhile, the node may have used either.
         let needs = [call.needs.unwrap_or(needs), needs];
         let most = |of: fn(&Needs) -> u8| of(&needs[0]).max(of(&needs[1]));
@@ -95,7 +104,7 @@ impl Simulator<'_> {
             homes.map(|homes| homes.iter().map(|home| home.0 as u32).collect()).collect();
         let is_fallback = |node: &u32| !homes.iter().flatten().any(|home| home == node);
         let timeout_ns = request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns();
-        let failure = Failure {
+        Some(Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
             limit: match error {
                 Some(
@@ -115,7 +124,6 @@ impl Simulator<'_> {
             offered_to: call.offered_to.clone(),
             full_fallbacks: call.without_room.iter().copied().filter(is_fallback).collect(),
             homes,
-        };
-        self.clients.explain_failure(call.client, failure);
+        })
     }
 }

@@ -26,6 +26,7 @@ pub const GENERATION: usize = 64;
 pub struct Corpus {
     kept: Vec<KeptScenario>,
     covered: BTreeSet<(Counter, u32)>,
+    skipped: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -46,7 +47,8 @@ impl KeptScenario {
 }
 
 impl Corpus {
-    /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty.
+    /// Loads the scenarios that an earlier campaign has kept in `dir`. Without this directory, the corpus is empty. Damaged
+    /// files are [skipped](Self::skipped).
     pub fn load(dir: &Path) -> Result<Self, String> {
         let mut files: Vec<PathBuf> = match std::fs::read_dir(dir) {
             Ok(entries) => entries.filter_map(|entry| Some(entry.ok()?.path())).collect(),
@@ -57,11 +59,19 @@ impl Corpus {
         files.sort();
         let mut corpus = Self::default();
         for file in files {
-            let scenario = Scenario::load(&file).map_err(|error| error.to_string())?;
-            let report = run(&scenario, scenario.seed.unwrap_or(1));
-            corpus.keep(&report.counters, false, || scenario);
+            match Scenario::load(&file) {
+                Ok(scenario) => {
+                    corpus.keep(&run(&scenario, scenario.seed.unwrap_or(1)).counters, false, || scenario);
+                }
+                Err(error) => corpus.skipped.push(error.to_string()),
+            }
         }
         Ok(corpus)
+    }
+
+    /// Returns the name and the mistake of each file that could not be loaded.
+    pub fn skipped(&self) -> &[String] {
+        &self.skipped
     }
 
     /// The scenarios are in the order in which they were found.
@@ -110,7 +120,7 @@ impl Corpus {
         let new: Vec<&KeptScenario> = self.kept.iter().filter(|kept| kept.is_new).collect();
         for kept in &new {
             let path = dir.join(kept.file_name());
-            // If the process is killed, it must not leave half a scenario, because the next campaign would refuse it.
+            // If the process is killed, it must not leave half a scenario.
             let partial = path.with_extension("partial");
             let written = std::fs::create_dir_all(dir)
                 .and_then(|()| std::fs::write(&partial, kept.scenario.to_file()))

@@ -74,17 +74,29 @@ pub fn fuzz(
     scenario: impl Fn(u64) -> Scenario + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
+    fuzz_by(seeds, threads, on_failure, |seed| Some(crate::run(&scenario(seed), seed)), progress)
+}
+
+/// Runs seeds like [`fuzz`], each by `run`. The campaign ends when that returns `None`, and such a seed does not count.
+#[doc(hidden)]
+pub fn fuzz_by(
+    seeds: impl Iterator<Item = u64> + Send,
+    threads: usize,
+    on_failure: FailurePolicy,
+    run: impl Fn(u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
     let next = Mutex::new(seeds);
     let stop = AtomicBool::new(false);
     let campaign = Mutex::new(Campaign::default());
     let work = || {
         while !stop.load(Ordering::Relaxed) {
             let Some(seed) = next.lock().expect("no thread panics while it takes one").next() else { return };
-            let run = panic::catch_unwind(AssertUnwindSafe(|| crate::run(&scenario(seed), seed)));
-            let report = run.unwrap_or_else(|_| {
+            let report = panic::catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {
                 stop.store(true, Ordering::Relaxed);
                 panic!("the run of seed {seed} panicked");
             });
+            let Some(report) = report else { return stop.store(true, Ordering::Relaxed) };
             let continues = progress(&report);
             if !continues || (!report.expectations_hold && on_failure == FailurePolicy::Stop) {
                 stop.store(true, Ordering::Relaxed);
@@ -111,11 +123,26 @@ pub fn fuzz(
 /// The seeds run in generations. For each seed, `corpus` provides a scenario: a new one from `fresh`, or a mutant of an
 /// earlier one. After each generation, the corpus keeps the scenarios that reached something new.
 pub fn fuzz_with_corpus(
+    seeds: impl Iterator<Item = u64>,
+    threads: usize,
+    on_failure: FailurePolicy,
+    corpus: &mut Corpus,
+    fresh: impl Fn(u64) -> Scenario + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> Campaign {
+    let run = |scenario: &Scenario, seed| Some(crate::run(scenario, seed));
+    fuzz_with_corpus_by(seeds, threads, on_failure, corpus, fresh, run, progress)
+}
+
+/// Runs seeds like [`fuzz_with_corpus`], each by `run`, as [`fuzz_by`] does.
+#[doc(hidden)]
+pub fn fuzz_with_corpus_by(
     mut seeds: impl Iterator<Item = u64>,
     threads: usize,
     on_failure: FailurePolicy,
     corpus: &mut Corpus,
     fresh: impl Fn(u64) -> Scenario + Sync,
+    run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
     let mut whole = Campaign::default();
@@ -128,7 +155,12 @@ pub fn fuzz_with_corpus(
         let known = corpus.clone();
         let of_seed = |seed| known.scenario(seed, &fresh);
         let counters_by_seed = Mutex::new(BTreeMap::new());
-        let campaign = fuzz(generation.into_iter(), threads, on_failure, of_seed, |report| {
+        let run = |seed| {
+            let report = run(&of_seed(seed), seed);
+            continues.fetch_and(report.is_some(), Ordering::Relaxed);
+            report
+        };
+        let campaign = fuzz_by(generation.into_iter(), threads, on_failure, run, |report| {
             counters_by_seed
                 .lock()
                 .expect("no thread panics while it notes")

@@ -12,6 +12,7 @@
 //! by simulated events, so small candidates get many, and the result does not depend on the machine.
 
 mod aimed;
+pub(crate) mod application;
 mod ddmin;
 mod steps;
 mod symptom;
@@ -43,33 +44,19 @@ pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -
     // A smaller run does not have to meet these expectations.
     explicit.expect.happened.clear();
     explicit.expect.availability_min = Probability::default();
-    let mut search = Search {
-        symptom: Symptom::of(&report)?,
-        is_within_budget: Budget::new(&explicit.cluster).covers(&explicit),
-        settle: explicit.settle,
-        best: explicit,
-        report,
-        seed,
-        runs: 1,
-        effort: 0,
-        may_continue,
+    let symptom = Symptom::of(&report)?;
+    let mut trial = |candidate: &Scenario, seed| {
+        let report = run(candidate, seed);
+        (symptom.is_in(&report), report)
     };
-    while may_continue() {
-        let before = Size::of(&search.best);
-        steps::round(&mut search);
-        let size = Size::of(&search.best);
-        if size < before {
-            continue;
-        }
-        if size.is_small() || search.effort == EFFORT_MAX {
-            break;
-        }
-        search.effort += 1;
-    }
-    let Search { symptom, best, report, runs, seed, .. } = search;
-    let scenario = Scenario { seed: Some(seed), ..best };
-    Some(ShrinkResult { scenario, report, symptom, runs })
+    let mut search = Search::new(explicit, report, &mut trial, may_continue);
+    search.repeat(steps::round);
+    let Search { best, report, runs, seed, .. } = search;
+    Some(ShrinkResult { scenario: Scenario { seed: Some(seed), ..best }, report, symptom, runs })
 }
+
+/// Runs a candidate with a seed, and returns whether it fails like the first run.
+pub type Trial<'a> = &'a mut dyn FnMut(&Scenario, u64) -> (bool, Report);
 
 /// The number of events that the runs of one candidate may have before no further seed is tried, at the lowest effort.
 const EVENTS_MAX: u64 = 25_000;
@@ -94,18 +81,19 @@ impl Size {
 
     fn of(scenario: &Scenario) -> Self {
         let nodes = (scenario.cluster.nodes + scenario.cluster.spares) as usize;
-        Self { nodes, faults: scenario.fault.len(), visits: scenario.visit.len() }
+        Self { nodes, faults: scenario.fault.len(), visits: scenario.visit.len() + scenario.app_visit.len() }
     }
 
-    fn is_small(self) -> bool {
-        let Self { nodes, faults, visits } = Self::SMALL;
+    fn is_within(self, Self { nodes, faults, visits }: Self) -> bool {
         self.nodes <= nodes && self.faults <= faults && self.visits <= visits
     }
 }
 
 /// The smallest scenario so far, and the state of the search for a smaller one.
 struct Search<'a> {
-    symptom: Symptom,
+    trial: Trial<'a>,
+    /// A scenario of this size needs no further effort.
+    small: Size,
     best: Scenario,
     report: Report,
     seed: u64,
@@ -119,10 +107,42 @@ struct Search<'a> {
     may_continue: &'a dyn Fn() -> bool,
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    /// `failing` lists its seed, its visits and its faults.
+    fn new(failing: Scenario, report: Report, trial: Trial<'a>, may_continue: &'a dyn Fn() -> bool) -> Self {
+        Self {
+            trial,
+            small: Size::SMALL,
+            is_within_budget: Budget::new(&failing.cluster).covers(&failing),
+            settle: failing.settle,
+            seed: report.seed,
+            best: failing,
+            report,
+            runs: 1,
+            effort: 0,
+            may_continue,
+        }
+    }
+
+    /// Repeats `round` while it helps, and with more effort while the scenario is too large.
+    fn repeat(&mut self, round: fn(&mut Search<'_>)) {
+        while (self.may_continue)() {
+            let before = Size::of(&self.best);
+            round(self);
+            let size = Size::of(&self.best);
+            if size < before {
+                continue;
+            }
+            if size.is_within(self.small) || self.effort == EFFORT_MAX {
+                break;
+            }
+            self.effort += 1;
+        }
+    }
+
     /// Checks whether one part of the scenario's size is larger than a person can easily understand.
     fn has_too_many(&self, of: fn(Size) -> usize) -> bool {
-        of(Size::of(&self.best)) > of(Size::SMALL)
+        of(Size::of(&self.best)) > of(self.small)
     }
 
     /// Returns whether `candidate` fails in the same way, and so became the best scenario.
@@ -166,9 +186,9 @@ impl Search<'_> {
         while (tried < seeds_min || events < events_max && tried < seeds_max) && (self.may_continue)() {
             let seed = self.seed.wrapping_add(tried);
             self.runs += 1;
-            let report = run(candidate, seed);
+            let (fails, report) = (self.trial)(candidate, seed);
             (tried, events) = (tried + 1, events + report.events);
-            if self.symptom.is_in(&report)
+            if fails
                 && self.is_caused_by_flaw(candidate, seed)
                 && self.fails_with_enough_time(candidate, seed)
             {
@@ -186,12 +206,12 @@ impl Search<'_> {
             return true;
         }
         self.runs += 1;
-        self.symptom.is_in(&run(&Scenario { settle: self.settle, ..candidate.clone() }, seed))
+        (self.trial)(&Scenario { settle: self.settle, ..candidate.clone() }, seed).0
     }
 
     /// Checks whether the run is green without its planted bug. The function returns true if it has none.
     fn is_caused_by_flaw(&mut self, candidate: &Scenario, seed: u64) -> bool {
-        if candidate.flaw.is_none() {
+        if candidate.flaw.is_none() || !candidate.app_visit.is_empty() {
             return true;
         }
         self.runs += 1;

@@ -110,6 +110,7 @@ fn without_faults(stream: &mut Stream) -> Scenario {
         workload: workload(stream),
         seed: None,
         visit: Vec::new(),
+        app_visit: Vec::new(),
         fault: Vec::new(),
         nemesis: None,
         expect: ExpectSpec::default(),

@@ -13,7 +13,7 @@ use crate::scenario::{CrashSpec, Span, UnusualVisit, VisitSpec};
 use crate::simulator::streams::Stream;
 
 /// One attempt of a request. A retry has the same `request` id.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct OutgoingRequest {
     /// The number of the node, counted from 0.
     pub node: usize,

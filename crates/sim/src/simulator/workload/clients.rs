@@ -8,6 +8,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 
+use super::application::AppWrites;
 use super::arrivals::Arrivals;
 use super::changes::{self, Change};
 use super::client::{Action, Client, FinishedRequest, KeyView, NextStep, OutgoingRequest, PendingRequest};
@@ -51,8 +52,9 @@ pub struct Clients {
     pub(crate) log: RequestLog,
     /// The id under which the latest write was sent.
     last_write_id: Option<RequestId>,
-    gets: Tally,
-    puts: Tally,
+    pub(super) gets: Tally,
+    pub(super) puts: Tally,
+    pub(super) app: AppWrites,
     counters: BTreeMap<Counter, u64>,
 }
 
@@ -114,6 +116,7 @@ impl Clients {
             overwrites: BTreeMap::new(),
             history: History::default(),
             last_write_id: None,
+            app: AppWrites::default(),
             gets: Tally::default(),
             puts: Tally::default(),
             counters: BTreeMap::new(),
@@ -284,10 +287,14 @@ impl Clients {
         self.start_request(client, key, (arrival_ns, now_ns), action, request)
     }
 
+    pub(crate) fn count_visit(&mut self, has_succeeded: bool) {
+        self.visits_ended += 1;
+        self.visits_succeeded += u64::from(has_succeeded);
+    }
+
     fn end_visit(&mut self, client: usize, now_ns: u64, outcome: Result<(), ()>) -> NextStep {
         if !self.clients[client].is_loading {
-            self.visits_ended += 1;
-            self.visits_succeeded += u64::from(outcome.is_ok());
+            self.count_visit(outcome.is_ok());
         }
         self.record_finished_visit(client);
         self.think(client, now_ns)
@@ -302,11 +309,9 @@ impl Clients {
         result: Option<Result<Answer, ClientError>>,
         reached: bool,
     ) -> NextStep {
-        match result {
-            Some(Ok(answer)) => self.end_request(client, now_ns, Ok(&answer)),
-            Some(Err(error)) => self.on_failure(client, now_ns, &AttemptFailure::Error(error)),
-            None if reached => self.on_failure(client, now_ns, &AttemptFailure::Disconnected),
-            None => self.on_failure(client, now_ns, &AttemptFailure::Unreachable),
+        match AttemptFailure::of(result, reached) {
+            Ok(answer) => self.end_request(client, now_ns, Ok(&answer)),
+            Err(failure) => self.on_failure(client, now_ns, &failure),
         }
     }
 
@@ -359,7 +364,7 @@ impl Clients {
         OutgoingRequest { crash_after, ..self.ask(client) }
     }
 
-    fn next_request(&self, client: usize) -> RequestId {
+    pub(super) fn next_request(&self, client: usize) -> RequestId {
         RequestId((client as u128) << 64 | u128::from(self.clients[client].requests + 1))
     }
 
@@ -474,13 +479,7 @@ impl Clients {
         let PendingRequest { node, key, began_ns: start_ns, .. } = *pending;
         let attempts = pending.attempts + pending.repetitions;
         let latency_us = (now_ns / 1_000).saturating_sub((start_ns + pending.down_ns) / 1_000);
-        let outcome = match result {
-            Ok(_) => {
-                tally.record_success(latency_us, attempts);
-                "ok"
-            }
-            Err(failure) => tally.record_failure(failure),
-        };
+        let outcome = tally.record(result.map(drop), latency_us, attempts);
         let answer = result.ok().cloned();
         FinishedRequest { client, node, key, kind, start_ns, latency_us, attempts, outcome, write, answer }
     }

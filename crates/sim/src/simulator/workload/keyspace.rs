@@ -56,6 +56,17 @@ impl Keyspace {
         &self.names[key]
     }
 
+    pub fn clear(&mut self) {
+        (self.keys, self.names) = Default::default();
+    }
+
+    /// Returns the index of the new key.
+    pub fn push(&mut self, key: Key) -> usize {
+        self.names.push(key.to_string());
+        self.keys.push(key);
+        self.keys.len() - 1
+    }
+
     pub fn existing(&self) -> usize {
         self.existing
     }

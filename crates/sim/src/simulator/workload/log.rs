@@ -19,12 +19,12 @@ use crate::scenario::KindSpec;
 #[derive(Debug)]
 pub(crate) struct RequestLog {
     /// Each key has one history for each of `fields`, or a single one for plain values.
-    histories: Vec<KeyHistory>,
+    pub(super) histories: Vec<KeyHistory>,
     fields: Vec<(Path, KeyKind)>,
     /// The history and the id of the write that each client waits for.
     pending: BTreeMap<usize, (usize, WriteId)>,
     /// The ground truth has no ids for the changes of data types.
-    changes: BTreeMap<RequestId, WriteId>,
+    pub(super) changes: BTreeMap<RequestId, WriteId>,
     changes_begun: u64,
     assignments: BTreeMap<Bytes, WriteId>,
 }
@@ -54,6 +54,10 @@ impl RequestLog {
 
     pub fn take_histories(&mut self) -> Vec<KeyHistory> {
         std::mem::take(&mut self.histories)
+    }
+
+    pub fn is_plain(&self, key: usize) -> bool {
+        self.fields.is_empty() && self.histories[key].kind == KeyKind::Siblings
     }
 
     pub fn is_written(&self, key: usize) -> bool {
@@ -154,7 +158,7 @@ impl RequestLog {
 
     /// Only plain values are recorded, because a stale value of a data type proves nothing.
     pub fn add_read(&mut self, truth: &Truth, key: usize, node: usize, ended_ns: u64, state: &Siblings) {
-        if self.fields.is_empty() && !state.is_empty() {
+        if self.is_plain(key) && !state.is_empty() {
             let (reads, value) = (&mut self.histories[key].reads, versions(truth, state));
             if reads.last().is_none_or(|last| last.value != value) {
                 reads.push(Read { node: node as u32 + 1, ended_ns, value });
@@ -171,7 +175,7 @@ impl RequestLog {
         state: &Siblings,
     ) {
         let (node, first) = (node as u32 + 1, key * self.fields.len().max(1));
-        for (history, value) in (first..).zip(self.readings(truth, state)) {
+        for (history, value) in (first..).zip(self.readings(truth, key, state)) {
             self.histories[history].final_reads.push(Read { node, ended_ns, value });
         }
     }
@@ -185,7 +189,7 @@ impl RequestLog {
         state: &Siblings,
     ) -> Vec<KeyHistory> {
         let histories =
-            self.histories[key * self.fields.len().max(1)..].iter().zip(self.readings(truth, state));
+            self.histories[key * self.fields.len().max(1)..].iter().zip(self.readings(truth, key, state));
         let ending_with = |(history, value): (&KeyHistory, Reading)| {
             let mut history = history.clone();
             history.final_reads.push(Read { node: 1, ended_ns, value });
@@ -195,8 +199,8 @@ impl RequestLog {
     }
 
     /// Returns what `state` shows for each history of its key.
-    fn readings(&self, truth: &Truth, state: &Siblings) -> Vec<Reading> {
-        if self.fields.is_empty() {
+    fn readings(&self, truth: &Truth, key: usize, state: &Siblings) -> Vec<Reading> {
+        if self.is_plain(key) {
             return vec![versions(truth, state)];
         }
         let value = MergedValue::of_any(state);
@@ -211,6 +215,9 @@ impl RequestLog {
                 Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
             }
         };
+        if self.fields.is_empty() {
+            return vec![reading(&(Path::new(), self.histories[key].kind.clone()))];
+        }
         self.fields.iter().map(reading).collect()
     }
 
@@ -279,6 +286,6 @@ fn tag(dot: Dot) -> u64 {
     xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
 }
 
-fn text(element: &Bytes) -> String {
-    String::from_utf8_lossy(element).into_owned()
+pub(super) fn text(element: &Bytes) -> String {
+    element.escape_ascii().to_string()
 }

@@ -23,6 +23,11 @@ pub enum AttemptFailure {
 }
 
 impl AttemptFailure {
+    /// If `result` is `None`, the connection broke after the request had `reached` a node, or the client could not connect.
+    pub(crate) fn of<T>(result: Option<Result<T, ClientError>>, reached: bool) -> Result<T, Self> {
+        result.ok_or(if reached { Self::Disconnected } else { Self::Unreachable })?.map_err(Self::Error)
+    }
+
     pub fn is_maybe_done(&self) -> bool {
         match self {
             Self::Error(error) => {
@@ -35,13 +40,22 @@ impl AttemptFailure {
 }
 
 impl Tally {
-    pub fn record_success(&mut self, took_us: u64, attempts: u32) {
+    /// `result` is that of the last attempt of a request. The function returns its name.
+    pub fn record(
+        &mut self,
+        result: Result<(), &AttemptFailure>,
+        took_us: u64,
+        attempts: u32,
+    ) -> &'static str {
+        if let Err(failure) = result {
+            return self.record_failure(failure);
+        }
         *self.latencies_us.entry(took_us).or_default() += 1;
         self.first_attempt += u64::from(attempts == 1);
+        "ok"
     }
 
-    /// `failure` is the reason why the last attempt failed, after which the client gave up. The function returns its name.
-    pub fn record_failure(&mut self, failure: &AttemptFailure) -> &'static str {
+    fn record_failure(&mut self, failure: &AttemptFailure) -> &'static str {
         let failed = &mut self.failed;
         let (count, name) = match failure {
             AttemptFailure::Unreachable => (&mut failed.unreachable, "unreachable"),

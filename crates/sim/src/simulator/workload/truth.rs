@@ -89,6 +89,12 @@ impl Truth {
         id
     }
 
+    /// Returns an id for a change of a data type, which no plain write gets.
+    pub(super) fn reserve_id(&mut self) -> WriteId {
+        self.last_id += 1;
+        WriteId(self.last_id)
+    }
+
     pub fn set_client(&mut self, write: WriteId, client: usize) {
         let acknowledged = &self.acknowledged;
         if let Some(record) = self.writes.get_mut(&write) {
@@ -147,8 +153,8 @@ impl Truth {
     /// Returns the write that made `version`: by the id in a plain value, or else by the request.
     pub fn of_version(&self, version: &Version) -> Option<WriteId> {
         match &version.value {
-            Value::Data(bytes) => self.of_value(bytes),
-            Value::Tombstone | Value::DataType(_) => self.of_request(version.request),
+            Value::Data(bytes) if !self.is_unknown => self.of_value(bytes),
+            _ => self.of_request(version.request),
         }
     }
 

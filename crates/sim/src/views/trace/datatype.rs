@@ -7,7 +7,7 @@ use super::describe::text_of;
 use crate::views::words::join;
 
 /// Describes an operation and its context, such as `+3` or `{+"a" -"b"}, having seen {...}`.
-pub(super) fn operation(op: &Op, context: Option<&Context>) -> String {
+pub fn operation(op: &Op, context: Option<&Context>) -> String {
     let seen = context.map(|context| format!(", having seen {{{}}}", join(context.0.entries(), " ")));
     format!("{}{}", change(op), seen.unwrap_or_default())
 }

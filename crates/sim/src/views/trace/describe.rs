@@ -46,7 +46,7 @@ impl Operations {
             match (classify(message).1, keys.first()) {
                 (Role::Request(op, _), Some(key)) => _ = self.0.insert((from, op), (key.clone(), at)),
                 (Role::Request(op, _), None) => {
-                    keys.extend(self.0.get(&(from, op)).map(|(key, _)| key.clone()))
+                    keys.extend(self.0.get(&(from, op)).map(|(key, _)| key.clone()));
                 }
                 (Role::PartialReply(op) | Role::FinalReply(op), _) => {
                     keys.extend(self.0.get(&(to, op)).map(|(key, _)| key.clone()));

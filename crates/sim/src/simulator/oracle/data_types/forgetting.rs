@@ -41,7 +41,7 @@ impl DataTypeOracle {
         let mut obsolete = Obsolete::default();
         let mut sums: BTreeMap<(usize, Path), (RequestId, i64)> = BTreeMap::new();
         let mut adds: BTreeMap<(usize, Path), BTreeMap<Bytes, Vec<&Change>>> = BTreeMap::new();
-        let mut removes: BTreeMap<(usize, Path), Vec<(Option<Bytes>, &Change)>> = BTreeMap::new();
+        let mut removes: BTreeMap<(usize, Path), Vec<_>> = BTreeMap::new();
         for (change, _) in truth.changes() {
             let is_settled = change.is_acked
                 && settled.contains(&change.request)

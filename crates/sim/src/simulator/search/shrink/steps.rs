@@ -185,7 +185,7 @@ fn remove_visits(search: &mut Search<'_>) {
     remove_parts(len, smallest_part(search, len), |part| keep_visits(search, |at, _| !part.contains(&at)));
 }
 
-fn remove_faults(search: &mut Search<'_>) {
+pub(super) fn remove_faults(search: &mut Search<'_>) {
     remove_parts(search.best.fault.len(), 1, |part| {
         let mut candidate = search.best.clone();
         candidate.fault.drain(part);
@@ -230,7 +230,7 @@ fn end_ns(fault: &Fault) -> u64 {
 }
 
 /// Replaces the network, the disks and the clocks by perfect ones.
-fn simplify_environment(search: &mut Search<'_>) {
+pub(super) fn simplify_environment(search: &mut Search<'_>) {
     let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
     let changes: [&dyn Fn(&mut Scenario); 11] = [
         &|scenario| (scenario.zone, scenario.network.between_zones) = (Vec::new(), None),
@@ -412,7 +412,7 @@ fn preference_list(scenario: &Scenario, key: u32) -> Option<Vec<u32>> {
 }
 
 /// Includes the spare nodes.
-fn remove_nodes(search: &mut Search<'_>) {
+pub(super) fn remove_nodes(search: &mut Search<'_>) {
     for node in (1..=search.best.cluster.nodes + search.best.cluster.spares).rev() {
         if let Some(candidate) = without_node(&search.best, node) {
             search.try_many_seeds(&candidate, search.has_too_many(|size| size.nodes));
@@ -438,7 +438,7 @@ fn without_node(scenario: &Scenario, removed: u32) -> Option<Scenario> {
 }
 
 /// Moves all events to earlier times: first by a common factor, then by shortening the wait before the first event.
-fn move_events_forward(search: &mut Search<'_>) {
+pub(super) fn move_events_forward(search: &mut Search<'_>) {
     const DURATION_NS_MIN: u64 = 200_000_000;
     for (part, of) in [(1, 4), (1, 2), (3, 4)] {
         if search.best.duration.ns() > DURATION_NS_MIN {
@@ -458,7 +458,8 @@ fn move_events_forward(search: &mut Search<'_>) {
 }
 
 fn event_times(scenario: &Scenario) -> impl Iterator<Item = Span> {
-    scenario.fault.iter().map(Fault::at).chain(scenario.visit.iter().map(|visit| visit.at))
+    let visits = scenario.visit.iter().map(|it| it.at).chain(scenario.app_visit.iter().map(|it| it.at));
+    scenario.fault.iter().map(Fault::at).chain(visits)
 }
 
 fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
@@ -466,6 +467,7 @@ fn move_times(scenario: &Scenario, new_ns: impl Fn(u64) -> u64) -> Scenario {
     let mut candidate = scenario.clone();
     candidate.duration = move_to(candidate.duration);
     candidate.visit.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
+    candidate.app_visit.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
     candidate.workload.requests.listed.iter_mut().for_each(|visit| visit.at = move_to(visit.at));
     for fault in &mut candidate.fault {
         *fault = fault.clone().struck_at(move_to(fault.at()));
@@ -494,7 +496,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     try_each(search, &[&|scenario| scenario.cluster.partitions = 8]);
 }
 
-fn reset_settings(search: &mut Search<'_>) {
+pub(super) fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
     let settings: [&dyn Fn(&mut Scenario); 24] = [
         &|scenario| {
@@ -509,7 +511,11 @@ fn reset_settings(search: &mut Search<'_>) {
             (scenario.cluster.read_policy, scenario.cluster.hedge_after) =
                 (usual.read_policy, usual.hedge_after);
         },
-        &|scenario| scenario.judge_every = Span::from_ms(10_000),
+        &|scenario| {
+            if scenario.app_visit.is_empty() {
+                scenario.judge_every = Span::from_ms(10_000);
+            }
+        },
         &|scenario| scenario.rest = Span::default(),
         &|scenario| scenario.listing = None,
         &|scenario| scenario.workload.requests = RequestMix::default(),
@@ -590,7 +596,7 @@ fn simplify_visits(search: &mut Search<'_>) {
 }
 
 /// Shortens faults, and removes nodes from them.
-fn simplify_faults(search: &mut Search<'_>) {
+pub(super) fn simplify_faults(search: &mut Search<'_>) {
     for index in 0..search.best.fault.len() {
         let mut candidate = search.best.clone();
         if let Some(lasts) = candidate.fault[index].lasts_mut() {
@@ -609,7 +615,7 @@ fn simplify_faults(search: &mut Search<'_>) {
 }
 
 /// This also ends the run soon after the last event.
-fn round_times(search: &mut Search<'_>) {
+pub(super) fn round_times(search: &mut Search<'_>) {
     let last = event_times(&search.best).max().unwrap_or_default().ns();
     for more_ms in [100, 1_000, 5_000] {
         let mut candidate = search.best.clone();

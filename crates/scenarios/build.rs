@@ -1,4 +1,4 @@
-//! Builds the files of `sim-scenarios` into the binary. The folder is a link, so that the package contains the scenarios
+//! Builds the files of `sim-scenarios` into the crate. The folder is a link, so that the package contains the scenarios
 //! too.
 
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::{env, fs, io};
 /// The folder, the name and the path of a scenario.
 type ScenarioFile = (String, String, PathBuf);
 
-/// Writes an expression with all scenarios, which `src/scenario.rs` includes.
+/// Writes an expression with all scenarios, which `src/lib.rs` includes.
 fn main() -> io::Result<()> {
     let directory = Path::new("sim-scenarios").canonicalize()?;
     println!("cargo::rerun-if-changed={}", directory.display());

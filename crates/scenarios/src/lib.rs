@@ -6,8 +6,6 @@ use std::path::Path;
 
 use cartwheel_sim::Scenario;
 
-use crate::table::Table;
-
 struct BuiltInScenario {
     /// The name of the folder that contains the file. It is empty for files directly in `sim-scenarios`.
     folder: &'static str,
@@ -20,8 +18,14 @@ static BUILT_IN: &[BuiltInScenario] = include!(concat!(env!("OUT_DIR"), "/scenar
 /// A built-in name must be at least this similar to a mistyped one to be suggested.
 const SIMILARITY_MIN: f64 = 0.8;
 
+/// Refuses a file with the visits of an application.
 pub fn load(path: &Path) -> Result<Scenario, String> {
     parse(path, &read(path)?)
+}
+
+pub fn load_for_application(path: &Path) -> Result<Scenario, String> {
+    let scenario = Scenario::parse(&path.display().to_string(), &read(path)?);
+    Ok(scenario.map_err(|error| error.to_string())?.for_application())
 }
 
 /// Reads the scenario file at `path`. If there is no such file, `path` can be the name of a built-in scenario.
@@ -58,14 +62,14 @@ pub fn load_folder(name: &Path) -> Result<Vec<Scenario>, String> {
     scenarios.map(|scenario| parse(Path::new(scenario.name), scenario.text)).collect()
 }
 
-pub fn list() -> Result<Table, String> {
-    let mut table = Table::new(["scenario", "folder", "about"]);
-    for BuiltInScenario { folder, name, text } in BUILT_IN {
+/// Returns the name, the folder and the first sentence of each built-in scenario.
+pub fn list() -> Result<Vec<[String; 3]>, String> {
+    let row = |BuiltInScenario { folder, name, text }: &BuiltInScenario| {
         let about = parse(Path::new(name), text)?.about.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentence = about.split_once(". ").map_or(&*about, |(sentence, _)| sentence);
-        table.row(&[name, folder, &sentence.trim_end_matches('.')]);
-    }
-    Ok(table)
+        Ok([name, folder, sentence.trim_end_matches('.')].map(str::to_owned))
+    };
+    BUILT_IN.iter().map(row).collect()
 }
 
 pub fn text(name: &str) -> Result<&'static str, String> {
@@ -76,8 +80,16 @@ pub fn text(name: &str) -> Result<&'static str, String> {
     })
 }
 
-fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
-    Scenario::parse(&path.display().to_string(), text).map_err(|error| error.to_string())
+/// Refuses a text with the visits of an application.
+pub fn parse(path: &Path, text: &str) -> Result<Scenario, String> {
+    let file = path.display().to_string();
+    let scenario = Scenario::parse(&file, text).map_err(|error| error.to_string())?;
+    if !scenario.app_visit.is_empty() {
+        return Err(format!(
+            "{file}: it has the visits of an application; run its test with CARTWHEEL_REPLAY set to this file"
+        ));
+    }
+    Ok(scenario)
 }
 
 fn is_missing(error: &std::io::Error) -> bool {
@@ -110,7 +122,7 @@ mod tests {
         let names: BTreeSet<&str> = BUILT_IN.iter().map(|scenario| scenario.name).collect();
         assert_eq!(names.len(), BUILT_IN.len());
         assert!(names.contains("shopping-cart"));
-        assert!(list().is_ok_and(|table| table.to_string().lines().count() == BUILT_IN.len() + 1));
+        assert!(list().is_ok_and(|rows| rows.len() == BUILT_IN.len()));
     }
 
     #[test]

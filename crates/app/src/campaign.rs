@@ -1,0 +1,371 @@
+//! Runs an application with many seeds, and shrinks and explains the first failure.
+
+mod progress;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use cartwheel_core::membership::Props;
+use cartwheel_sim::report::{Judgement, Ruling};
+use cartwheel_sim::{BUILD, Scenario, application};
+use serde::{Deserialize, Serialize};
+
+use self::progress::Progress;
+use self::verdict::{Kind, cause, counted, whose_fault};
+use crate::program::{CHECK, SETUP, Subject};
+use crate::run::{Outcome, Tally, run};
+use crate::story::Story;
+
+/// This variable names a shrunk file or a seed, which then replaces the seeds of a test.
+const REPLAY: &str = "CARTWHEEL_REPLAY";
+
+#[derive(Clone, Debug, Deserialize)]
+pub struct Settings {
+    /// A file, or a built-in name.
+    pub scenario: PathBuf,
+    pub seeds: Range<u64>,
+    pub threads: usize,
+    pub failures: PathBuf,
+    pub shrink_seconds: f64,
+    /// The shrunk file gets this name.
+    pub test: String,
+    /// The words of the command that runs the test again.
+    pub command: Vec<String>,
+}
+
+/// The result of a campaign in which no seed has failed.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The number of seeds that were run.
+    pub seeds: u64,
+    /// The number of visits of each name that ended without an error.
+    pub visits: BTreeMap<String, u64>,
+    /// The number of visits of each name that an error of the client has ended.
+    pub errors: BTreeMap<String, u64>,
+    /// The digest of the run with the first seed.
+    pub trace_digest: String,
+    #[serde(flatten)]
+    judgement: Judgement,
+    #[serde(skip)]
+    first_errors: BTreeMap<String, String>,
+}
+
+/// A seed has failed, or the campaign could check nothing. [`Display`](fmt::Display) gives the whole story.
+#[derive(Clone, Default, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    /// The story says what happened, whose fault it is, and how to replay it.
+    pub story: String,
+    /// The lowest seed that fails.
+    pub seed: Option<u64>,
+    /// The number of visits in the story, without the setup and the check.
+    pub visits: usize,
+    /// The shrunk scenario, for `CARTWHEEL_REPLAY`.
+    pub file: Option<PathBuf>,
+    /// The digest of the run that the story tells.
+    pub trace_digest: Option<String>,
+}
+
+struct Campaign<'a> {
+    subject: &'a dyn Subject,
+    settings: &'a Settings,
+    types: Vec<(String, Props)>,
+    progress: Progress,
+}
+
+pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<Failure>> {
+    let replay = std::env::var_os(REPLAY).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let seed = replay.as_ref().and_then(|value| value.to_str()?.parse::<u64>().ok());
+    let file = replay.filter(|_| seed.is_none());
+    let scenario = cartwheel_scenarios::load_for_application(file.as_ref().unwrap_or(&settings.scenario))?;
+    let campaign = Campaign {
+        subject,
+        settings,
+        types: check(subject, &scenario)?,
+        progress: Progress::new(&settings.test),
+    };
+    if let Some(file) = file {
+        return campaign.replay(&scenario, &file);
+    }
+    let seeds = seed.map_or(settings.seeds.clone(), |seed| seed..seed.saturating_add(1));
+    if seeds.is_empty() {
+        return Err("nothing was checked: there are no seeds".to_owned().into());
+    }
+    campaign.progress.during(|| campaign.search(&scenario, seeds))
+}
+
+/// Returns the bucket types.
+fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Props)>, String> {
+    let visits = &subject.definition().visits;
+    if visits.is_empty() {
+        return Err("the application has no visit".into());
+    }
+    for (index, name) in visits.iter().enumerate() {
+        if [SETUP, CHECK].contains(&&**name) || visits[..index].contains(name) {
+            return Err(format!(
+                "a visit has the name {name:?}; allowed: a name of its own, but not `setup` or `check`"
+            ));
+        }
+    }
+    if let Some(unknown) = scenario.app_visit.iter().find(|visit| !visits.contains(&visit.name)) {
+        let (name, known) = (&unknown.name, visits.join(", "));
+        return Err(format!(
+            "the scenario has a visit {name:?}, but this application has only {known}; run the test that wrote the file"
+        ));
+    }
+    let read = |(name, values): &(String, _)| {
+        let props = cartwheel_riak::props::read(values, scenario.cluster.n);
+        Ok((name.clone(), props.map_err(|error| format!("bucket type {name:?}: {error}"))?))
+    };
+    subject.definition().bucket_types.iter().map(read).collect()
+}
+
+impl Campaign<'_> {
+    fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+        self.progress.of_seed(seed, || run(self.subject, &self.types, scenario, seed, story))
+    }
+
+    /// Runs a seed twice, and fails if the runs differ.
+    fn tell(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
+        let [first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::told()));
+        let is_same =
+            first.report.trace_digest == second.report.trace_digest && Kind::of(&first) == Kind::of(&second);
+        match first.story.first_difference(&second.story) {
+            None if is_same => Ok(first),
+            difference => Err(not_deterministic(seed, difference)),
+        }
+    }
+
+    fn search(&self, scenario: &Scenario, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
+        let first = self.tell(scenario, seeds.start)?;
+        if Kind::of(&first).is_some() {
+            return Err(self.explain(scenario, &first));
+        }
+        let summary =
+            Mutex::new(Summary { trace_digest: first.report.trace_digest.clone(), ..Summary::default() });
+        let add = |outcome: Outcome| {
+            let mut summary = summary.lock().expect("no thread panics with the lock");
+            summary.add(outcome);
+            self.progress.set(format!("{} of {} seeds", summary.seeds, seeds.end - seeds.start));
+        };
+        add(first);
+        // All seeds below the lowest failing one are run, so the number of threads does not matter.
+        let (next, end) = (AtomicU64::new(seeds.start + 1), AtomicU64::new(seeds.end));
+        let work = || {
+            let take = || {
+                Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < end.load(Ordering::Relaxed))
+            };
+            for seed in std::iter::from_fn(take) {
+                let outcome = self.run(scenario, seed, Story::default());
+                if Kind::of(&outcome).is_some() {
+                    end.fetch_min(seed, Ordering::Relaxed);
+                }
+                add(outcome);
+            }
+        };
+        std::thread::scope(|scope| {
+            (1..self.settings.threads).for_each(|_| _ = scope.spawn(work));
+            work();
+        });
+        match end.into_inner() {
+            seed if seed == seeds.end => {
+                summary.into_inner().expect("no thread panics with the lock").checked(self.subject)
+            }
+            seed => match self.tell(scenario, seed)? {
+                outcome if Kind::of(&outcome).is_some() => Err(self.explain(scenario, &outcome)),
+                _ => Err(not_deterministic(seed, None)),
+            },
+        }
+    }
+
+    fn explain(&self, scenario: &Scenario, first: &Outcome) -> Box<Failure> {
+        let (seed, kind) = (first.report.seed, Kind::of(first));
+        self.progress.set(format!("seed {seed} fails, and is being shrunk"));
+        let mut trial = |candidate: &Scenario, seed| {
+            let outcome = self.run(candidate, seed, Story::default());
+            (Kind::of(&outcome) == kind, outcome.report)
+        };
+        let (began, budget) = (
+            Instant::now(),
+            Duration::try_from_secs_f64(self.settings.shrink_seconds).unwrap_or(Duration::MAX),
+        );
+        let may_continue = || began.elapsed() < budget;
+        let (small, runs) =
+            application::shrink(first.spelled_out.clone(), first.report.clone(), &mut trial, &may_continue);
+        let outcome = match self.tell(&small, small.seed.unwrap_or(seed)) {
+            Ok(outcome) if Kind::of(&outcome) == kind => outcome,
+            Ok(_) => return not_deterministic(seed, None),
+            Err(failure) => return failure,
+        };
+        let was = counted(first.spelled_out.app_visit.len(), "visit");
+        let more = if may_continue() { "" } else { ", until the time for it was up" };
+        let head = format!(
+            "Seed {seed} of {} fails after {was}. It was shrunk in {runs} runs{more}.",
+            scenario.name
+        );
+        let about = format!("Shrunk from seed {seed} of {}.", scenario.name);
+        let small = Scenario { name: self.settings.test.clone(), about, ..small };
+        let written = self.write(&small, seed, &outcome);
+        let mut failure = self.failure(&head, &outcome, written.as_deref().ok());
+        written.err().iter().for_each(|why| {
+            failure.story += &format!("\n{why}\nreplay        {}", self.command(&seed.to_string()));
+        });
+        failure.seed = Some(seed);
+        failure
+    }
+
+    fn write(&self, small: &Scenario, seed: u64, outcome: &Outcome) -> Result<PathBuf, String> {
+        let name: String =
+            small.name.chars().map(|it| if it.is_alphanumeric() { it } else { '-' }).take(100).collect();
+        let path = self.settings.failures.join(format!("{}-{seed}.toml", name.trim_matches('-')));
+        let path = std::path::absolute(&path).unwrap_or(path);
+        let comment = format!(
+            "{}\nWritten by cartwheel {BUILD}, with the trace digest {}.",
+            cause(outcome),
+            outcome.report.trace_digest
+        );
+        let comment: String =
+            comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
+        let written = std::fs::create_dir_all(&self.settings.failures)
+            .and_then(|()| std::fs::write(&path, comment + "\n" + &small.to_file()));
+        written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
+        Ok(path)
+    }
+
+    fn replay(&self, scenario: &Scenario, file: &Path) -> Result<Summary, Box<Failure>> {
+        let outcome = self.progress.during(|| self.tell(scenario, scenario.seed.unwrap_or(1)))?;
+        let trace_digest = outcome.report.trace_digest.clone();
+        if Kind::of(&outcome).is_none() {
+            progress::print(&format!("{REPLAY}: {} does not fail; no other seed was run", file.display()));
+            let mut summary = Summary { trace_digest, ..Summary::default() };
+            summary.add(outcome);
+            return Ok(summary);
+        }
+        let is_as_written = std::fs::read_to_string(file).is_ok_and(|text| text.contains(&trace_digest));
+        let how =
+            if is_as_written { "again, with the same digest" } else { "with a digest that it does not name" };
+        Err(self.failure(&format!("{} fails {how}.", file.display()), &outcome, Some(file)))
+    }
+
+    fn failure(&self, head: &str, outcome: &Outcome, file: Option<&Path>) -> Box<Failure> {
+        let Outcome { spelled_out: run, report, story, .. } = outcome;
+        let visits = run.app_visit.len();
+        let size = format!(
+            "{} and {} on {}",
+            counted(visits, "visit"),
+            counted(run.fault.len(), "fault"),
+            counted(run.cluster.nodes as usize, "node")
+        );
+        let replay = file
+            .map(|file| format!("\nreplay        {}", self.command(&file.display().to_string())))
+            .unwrap_or_default();
+        let story = format!(
+            "{}\n\n{head} This run has {size}:\n\n{}\n\n{}\n\ntrace digest  {}{replay}",
+            cause(outcome),
+            story.text(run),
+            whose_fault(outcome),
+            report.trace_digest
+        );
+        let (file, trace_digest) = (file.map(Path::to_owned), Some(report.trace_digest.clone()));
+        Box::new(Failure { story, seed: Some(report.seed), visits, file, trace_digest })
+    }
+
+    fn command(&self, replay: &str) -> String {
+        let quoted = |word: &str| shlex::try_quote(word).map_or_else(|_| word.into(), String::from);
+        let words: Vec<String> = self.settings.command.iter().map(|word| quoted(word)).collect();
+        format!("{REPLAY}={} {}", quoted(replay), words.join(" "))
+    }
+}
+
+fn not_deterministic(seed: u64, difference: Option<String>) -> Box<Failure> {
+    let difference =
+        difference.unwrap_or_else(|| "No request was seen to differ, but the runs end differently.\n".into());
+    let story = format!(
+        "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n\
+         It may read the wall clock, draw random numbers of its own, follow the order of a hash table, or keep state from one run to \
+         the next. Take times from the visit's `now`, and random numbers from its `random`."
+    );
+    Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
+}
+
+impl Summary {
+    fn add(&mut self, outcome: Outcome) {
+        self.seeds += 1;
+        self.judgement.add(&outcome.report.judgement);
+        for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
+            *ruling = Ruling::NotChecked { why: "no request was a case on which its judge can rule".into() };
+        }
+        for (name, Tally { done, errors, first_error }) in outcome.tallies {
+            *self.visits.entry(name.clone()).or_default() += done;
+            if let Some(error) = first_error {
+                *self.errors.entry(name.clone()).or_default() += errors;
+                self.first_errors.entry(name).or_insert(error);
+            }
+        }
+    }
+
+    /// A visit that never succeeds would let the test pass without testing it.
+    fn checked(self, subject: &dyn Subject) -> Result<Self, Box<Failure>> {
+        let definition = subject.definition();
+        let names = definition
+            .has_setup
+            .then_some(SETUP)
+            .into_iter()
+            .chain(definition.visits.iter().map(String::as_str));
+        let Some(name) = names.into_iter().find(|name| self.visits.get(*name).is_none_or(|done| *done == 0))
+        else {
+            return Ok(self);
+        };
+        let why = match self.first_errors.get(name) {
+            Some(error) => format!("ended with an error each time, such as: {error}"),
+            None => "never began; use a longer scenario, or more seeds".into(),
+        };
+        Err(format!(
+            "The test has not checked `{name}`: in {}, it {why}",
+            counted(self.seeds as usize, "seed")
+        )
+        .into())
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
+        for (name, done) in &self.visits {
+            write!(f, "{name:13} {done} done")?;
+            if let Some((errors, first)) = self.errors.get(name).zip(self.first_errors.get(name)) {
+                write!(f, ", {errors} ended by an error, such as: {first}")?;
+            }
+            writeln!(f)?;
+        }
+        write!(f, "{}", self.judgement)
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.story)
+    }
+}
+
+/// `unwrap` shows the story as it is meant to be read.
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.story)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+impl From<String> for Box<Failure> {
+    fn from(story: String) -> Self {
+        Self::new(Failure { story, ..Failure::default() })
+    }
+}

@@ -1,0 +1,64 @@
+//! Prints a line now and then during a long campaign, and names a seed that does not end.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+use std::sync::Mutex;
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::time::{Duration, Instant};
+
+const INTERVAL: Duration = Duration::from_secs(20);
+
+pub struct Progress {
+    test: String,
+    state: Mutex<(String, BTreeMap<u64, Instant>)>,
+}
+
+/// Rust's tests hold back what `eprintln` prints until they end, so this writes to the stream itself.
+pub fn print(line: &str) {
+    _ = writeln!(std::io::stderr(), "{line}");
+}
+
+impl Progress {
+    pub fn new(test: &str) -> Self {
+        Self { test: test.into(), state: Mutex::new(("the first seed runs twice".into(), BTreeMap::new())) }
+    }
+
+    fn with_state<T>(&self, work: impl FnOnce(&mut String, &mut BTreeMap<u64, Instant>) -> T) -> T {
+        let (text, running) = &mut *self.state.lock().expect("no thread panics with the lock");
+        work(text, running)
+    }
+
+    pub fn set(&self, new: String) {
+        self.with_state(|text, _| *text = new);
+    }
+
+    pub fn of_seed<T>(&self, seed: u64, run: impl FnOnce() -> T) -> T {
+        self.with_state(|_, running| running.insert(seed, Instant::now()));
+        let result = run();
+        self.with_state(|_, running| running.remove(&seed));
+        result
+    }
+
+    pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
+        let (working, ended) = channel::<()>();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    print(&self.line());
+                }
+            });
+            let _working = working;
+            work()
+        })
+    }
+
+    fn line(&self) -> String {
+        self.with_state(|text, running| {
+            let slow = running.iter().filter(|(_, began)| began.elapsed() >= INTERVAL / 2);
+            let slow = slow.map(|(seed, began)| {
+                format!("; seed {seed} has not ended after {} s", began.elapsed().as_secs())
+            });
+            format!("{}: {text}{}", self.test, slow.collect::<String>())
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! Serves a request of the HTTP API. A listing comes as a whole.
+
+use bytes::Bytes;
+use cartwheel_core::AdminOp;
+use cartwheel_core::membership::PlanError;
+use cartwheel_riak::http::{BucketProps, Call, PropsVerb, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::props::Owner;
+use cartwheel_riak::serve::{Node, http as serve};
+use http::{Request, StatusCode};
+use regex::bytes::Regex;
+
+use super::node::SimulatedNode;
+
+pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
+    respond(node, request).await.unwrap_or_else(|refusal| refused(&refusal))
+}
+
+async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Response, Refusal> {
+    let (head, body) = request.into_parts();
+    if body.len() > node.value_bytes_max() {
+        return Err(Refusal::BodyTooLarge { limit: node.value_bytes_max() });
+    }
+    let id = request_id(&head.headers)?.unwrap_or_else(|| node.new_request_id());
+    let either = |result: Result<Response, Box<Response>>| result.unwrap_or_else(|response| *response);
+    Ok(match Call::parse(&head, node.defaults())? {
+        Call::Ping => pong(),
+        Call::Resources(resources) => resources.render(),
+        Call::Get(get) => serve::get(node, id, &get).await,
+        Call::Put(put) => either(serve::put(node, id, &put, body).await),
+        Call::Delete(delete) => either(serve::delete(node, id, &delete).await),
+        Call::DataType(call) => either(serve::data_type(node, id, &call, async { Ok(Box::new(body)) }).await),
+        Call::Props(call) => props(node, &call, &body).await?,
+        Call::List(list) => match node.list(list.listing(), None).await {
+            Ok(entries) => list.whole(list.all(None, entries.iter())),
+            Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
+        },
+        Call::Index(index) => {
+            let matches = index.term_regex.as_deref().map(Regex::new).transpose();
+            let matches = matches.map_err(|why| index.bad_regex(&why.to_string()))?;
+            let entries = node.list(index.listing.clone(), matches).await;
+            entries.map_or_else(|error| index.failed(&error), |entries| index.whole(&entries))
+        }
+    })
+}
+
+async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<Response, Refusal> {
+    let result = match (call.verb, &call.owner) {
+        (PropsVerb::Show, owner) => {
+            let props = node.props(owner).await;
+            return Ok(props.map_or_else(
+                |why| call.failed(why.status, &why.message),
+                |props| call.render(props.as_ref()),
+            ));
+        }
+        (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
+        (PropsVerb::Reset, Owner::Bucket(bucket)) => {
+            node.change(AdminOp::ResetProps { bucket: bucket.clone() }).await
+        }
+        (PropsVerb::Set, owner) => node.set_props(owner, call.props(body)?).await,
+    };
+    Ok(match result {
+        Ok(()) => call.done(),
+        Err(PlanError::Props(error)) => call.refused(&error),
+        Err(PlanError::Type(error)) => call.type_refused(&error),
+        Err(error) => call.failed(StatusCode::SERVICE_UNAVAILABLE, &error.to_string()),
+    })
+}

@@ -1,0 +1,131 @@
+//! Stands for a node in the steps of one request. Each step asks a question, and waits until the gateway has answered it.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+use cartwheel_core::coverage::{CoverageError, Entry, Listing};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::membership::{PlanError, Props};
+use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key};
+use cartwheel_riak::http::Defaults;
+use cartwheel_riak::props::{Owner, OwnerProps};
+use cartwheel_riak::serve::{Node, Unavailable, shown_to_client};
+use cartwheel_sim::application::Ticket;
+use http::StatusCode;
+use regex::bytes::Regex;
+
+/// This is the default of a real node's `body_bytes_max`.
+const VALUE_BYTES_MAX: usize = 8 << 20;
+
+pub enum Question {
+    Execute { request: RequestId, key: Key, op: ClientOp, timeout: Option<Duration> },
+    Props(Owner),
+    List(Listing),
+    Change(AdminOp),
+}
+
+pub enum Answered {
+    Executed(Result<Answer, ClientError>),
+    /// The properties if the node knows the bucket type, and whether the node takes requests.
+    Props(Option<Box<OwnerProps>>, bool),
+    Listed(Result<Vec<Entry>, CoverageError>),
+    Changed(Result<(), PlanError>),
+}
+
+pub struct SimulatedNode {
+    pub number: u32,
+    defaults: Defaults,
+    last_id: Cell<u128>,
+    question: Cell<Option<Question>>,
+    answer: Cell<Option<Answered>>,
+}
+
+impl SimulatedNode {
+    pub fn new(n: u8, node: u32, ticket: Ticket) -> Self {
+        let last_id = Cell::new(1 << 127 | u128::from(ticket) << 32);
+        Self {
+            number: node + 1,
+            defaults: Defaults { n },
+            last_id,
+            question: Cell::new(None),
+            answer: Cell::new(None),
+        }
+    }
+
+    pub fn take_question(&self) -> Question {
+        self.question.take().expect("a step waits only for its question")
+    }
+
+    pub fn answer(&self, answer: Answered) {
+        self.answer.set(Some(answer));
+    }
+
+    async fn ask(&self, question: Question) -> Answered {
+        self.question.set(Some(question));
+        poll_fn(|_| self.answer.take().map_or(Poll::Pending, Poll::Ready)).await
+    }
+
+    /// Returns the entries whose term `matches`, or whose key does if they have no term.
+    pub async fn list(&self, listing: Listing, matches: Option<Regex>) -> Result<Vec<Entry>, CoverageError> {
+        let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
+        let listing = Listing { limit: listing.limit.filter(|_| matches.is_none()), ..listing };
+        let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
+            unreachable!("{WRONG}")
+        };
+        let is_wanted = |Entry { term, key }: &Entry| {
+            matches.as_ref().is_none_or(|matches| matches.is_match(if term.is_empty() { key } else { term }))
+        };
+        Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
+    }
+
+    pub async fn change(&self, op: AdminOp) -> Result<(), PlanError> {
+        let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
+        result
+    }
+
+    pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<(), PlanError> {
+        self.change(owner.op_to_set(props)).await
+    }
+}
+
+const WRONG: &str = "each question gets an answer of its kind";
+
+impl Node for SimulatedNode {
+    fn defaults(&self) -> &Defaults {
+        &self.defaults
+    }
+
+    fn value_bytes_max(&self) -> usize {
+        VALUE_BYTES_MAX
+    }
+
+    fn new_request_id(&self) -> RequestId {
+        self.last_id.update(|id| id + 1);
+        RequestId(self.last_id.get())
+    }
+
+    async fn submit(
+        &self,
+        request: RequestId,
+        key: &Key,
+        op: ClientOp,
+        timeout: Option<Duration>,
+    ) -> Result<Answer, ClientError> {
+        let question = Question::Execute { request, key: key.clone(), op, timeout };
+        let Answered::Executed(result) = self.ask(question).await else { unreachable!("{WRONG}") };
+        result.map(|answer| shown_to_client(answer, request))
+    }
+
+    async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
+        match self.ask(Question::Props(owner.clone())).await {
+            Answered::Props(None, false) => Err(Unavailable {
+                status: StatusCode::SERVICE_UNAVAILABLE,
+                message: ClientError::NotAMember.to_string(),
+            }),
+            Answered::Props(props, _) => Ok(props.map(|props| *props)),
+            _ => unreachable!("{WRONG}"),
+        }
+    }
+}

@@ -1,0 +1,122 @@
+//! Serves a frame of protocol buffers. A listing comes in one part.
+
+use bytes::{Bytes, BytesMut};
+use cartwheel_core::AdminOp;
+use cartwheel_core::coverage::Listing;
+use cartwheel_riak::pb::message::{
+    RpbBucketProps, RpbGetBucketResp, RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
+    RpbListBucketsResp, RpbListKeysResp,
+};
+use cartwheel_riak::pb::{
+    Index, Refusal, Request, bucket_of, code, frame, list_buckets, list_keys, listing_refusal, props,
+};
+use cartwheel_riak::props::Owner;
+use cartwheel_riak::serve::{Node, pb};
+use regex::bytes::Regex;
+
+use super::node::SimulatedNode;
+
+pub async fn serve(node: &SimulatedNode, request: Bytes) -> Bytes {
+    let mut out = BytesMut::new();
+    if let Err(refusal) = respond(node, request, &mut out).await {
+        frame::put(&mut out, &refusal.message());
+    }
+    out.freeze()
+}
+
+async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Result<(), Refusal> {
+    let frame = frame::take(&mut request.into(), usize::MAX)?.ok_or(frame::FrameError::Empty)?;
+    let bucket = |bucket_type: &Option<Bytes>, name: &Bytes| bucket_of(bucket_type.as_deref(), name);
+    match Request::read(frame)? {
+        Request::Ping => frame::put_bare(out, code::PING_RESP),
+        Request::GetServerInfo => {
+            let (node, server_version) = (Some(format!("n{}", node.number).into()), Some("3.2.3".into()));
+            frame::put(out, &RpbGetServerInfoResp { node, server_version });
+        }
+        Request::Get(request) => frame::put(out, &pb::get(node, &request).await?),
+        Request::Put(request) => frame::put(out, &pb::put(node, *request).await?),
+        Request::Del(request) => {
+            pb::delete(node, &request).await?;
+            frame::put_bare(out, code::DEL_RESP);
+        }
+        Request::DtFetch(request) => frame::put(out, &pb::fetch(node, &request).await?),
+        Request::DtUpdate(request) => frame::put(out, &pb::update(node, *request).await?),
+        Request::ListKeys(request) => {
+            frame::put(
+                out,
+                &RpbListKeysResp { keys: names(node, list_keys(&request)?).await?, done: Some(true) },
+            );
+        }
+        Request::ListBuckets(request) => {
+            frame::put(
+                out,
+                &RpbListBucketsResp {
+                    buckets: names(node, list_buckets(&request)?).await?,
+                    done: Some(true),
+                },
+            );
+        }
+        Request::Index(request) => query(node, &Index::new(&request)?, out).await?,
+        Request::GetBucket(it) => {
+            frame::put(out, &get_props(node, &Owner::Bucket(bucket(&it.bucket_type, &it.bucket))).await?);
+        }
+        Request::GetBucketType(it) => {
+            frame::put(out, &get_props(node, &Owner::Type(it.bucket_type.to_vec())).await?);
+        }
+        Request::SetBucket(it) => {
+            set_props(node, &Owner::Bucket(bucket(&it.bucket_type, &it.bucket)), &it.props, out).await?;
+        }
+        Request::SetBucketType(it) => {
+            set_props(node, &Owner::Type(it.bucket_type.to_vec()), &it.props, out).await?;
+        }
+        Request::ResetBucket(it) => {
+            let bucket = bucket(&it.bucket_type, &it.bucket);
+            let result = node.change(AdminOp::ResetProps { bucket: bucket.clone() }).await;
+            result.map_err(|error| props::to_refusal(&Owner::Bucket(bucket), &error))?;
+            frame::put_bare(out, code::RESET_BUCKET_RESP);
+        }
+        _ => return Err(Refusal::Unsupported("this message in a simulation")),
+    }
+    Ok(())
+}
+
+async fn names(node: &SimulatedNode, listing: Listing) -> Result<Vec<Bytes>, Refusal> {
+    let entries =
+        node.list(listing.clone(), None).await.map_err(|error| listing_refusal(&listing.query, &error))?;
+    Ok(entries.into_iter().map(|entry| entry.key).collect())
+}
+
+async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Result<(), Refusal> {
+    let matches = index.term_regex.as_deref().map(Regex::new).transpose();
+    let matches = matches.map_err(|why| index.bad_regex(&why.to_string()))?;
+    let entries = node.list(index.listing.clone(), matches).await;
+    let entries = entries.map_err(|error| listing_refusal(&index.listing.query, &error))?;
+    let continuation = index.continuation(entries.len(), entries.last());
+    if !index.has_bodies {
+        let done = index.is_streamed.then_some(true);
+        frame::put(out, &RpbIndexResp { continuation, done, ..index.found(&entries) });
+        return Ok(());
+    }
+    let mut objects = Vec::new();
+    for (key, op) in entries.iter().map(|entry| index.read(entry)) {
+        objects.extend(Index::object(&key, &node.submit(node.new_request_id(), &key, op, None).await?)?);
+    }
+    frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });
+    Ok(())
+}
+
+async fn get_props(node: &SimulatedNode, owner: &Owner) -> Result<RpbGetBucketResp, Refusal> {
+    props::render(owner, node.props(owner).await.map_err(|why| Refusal::Other(why.message))?.as_ref())
+}
+
+async fn set_props(
+    node: &SimulatedNode,
+    owner: &Owner,
+    message: &RpbBucketProps,
+    out: &mut BytesMut,
+) -> Result<(), Refusal> {
+    let result = node.set_props(owner, props::parse(message, node.defaults().n)?).await;
+    result.map_err(|error| props::to_refusal(owner, &error))?;
+    frame::put_bare(out, code::SET_BUCKET_RESP);
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! Tests an application's own code against a simulated Cartwheel cluster, with the faults of any scenario.
+//!
+//! The functions of the application take an ordinary [`cartwheel_client::Client`], and stay as they are. A failure is shrunk to a few
+//! visits, and told with their values. `docs/use/testing.md` is the manual.
+//!
+//! ```
+//! use std::cell::Cell;
+//!
+//! use cartwheel_app::App;
+//! use cartwheel_client::{Client, Error};
+//!
+//! /// The highest of concurrent counts hides the others.
+//! async fn count_click(client: &Client) -> Result<u64, Error> {
+//!     let add_one = |counts: Vec<u64>| counts.into_iter().max().unwrap_or(0) + 1;
+//!     client.bucket("stats").update_json("clicks", add_one).await
+//! }
+//!
+//! let app = App::new(Cell::<u64>::default)
+//!     .visit("click", async |v, clicks| {
+//!         count_click(v.client()).await?;
+//!         clicks.set(clicks.get() + 1);
+//!         Ok(())
+//!     })
+//!     .finally(async |v, clicks| {
+//!         assert!(count_click(v.client()).await? > clicks.get(), "clicks were lost");
+//!         Ok(())
+//!     });
+//! # let directory = tempfile::tempdir().unwrap();
+//! # let app = app.failures(directory.path());
+//! // `fuzz` would panic with the story.
+//! let failure = app.try_fuzz("two-sites", 0..10).unwrap_err();
+//! assert_eq!(failure.visits, 2, "{failure}");
+//! ```
+
+mod campaign;
+mod gateway;
+#[doc(hidden)]
+pub mod process;
+mod program;
+mod run;
+#[cfg(feature = "rust")]
+mod rust;
+mod story;
+
+pub use campaign::{Failure, Summary};
+#[cfg(feature = "rust")]
+pub use rust::{App, Visit};

@@ -1,0 +1,193 @@
+//! Simulates an application that runs in another process, in lock step over lines of JSON. The Python package is the other side.
+//!
+//! The application sends a [`Greeting`]. Then it gets one line at a time, and answers each with a list of [`Step`]s, until a line has
+//! the result of the campaign. Bytes travel as the text of Latin-1.
+
+use std::io::{self, BufRead, BufReader, Stdin, Stdout, Write};
+use std::sync::{Mutex, MutexGuard};
+
+use bytes::Bytes;
+use cartwheel_sim::application::Ticket;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::{Failure, Settings, Summary, fuzz};
+use crate::program::{Action, Definition, Ending, Event, Program, Reply, Request, Subject, Task};
+
+#[derive(Deserialize)]
+struct Greeting {
+    definition: Definition,
+    settings: Settings,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+enum Line<'a> {
+    Start {
+        seed: u64,
+        nodes: &'a [Vec<u32>],
+    },
+    Begin {
+        now_ns: u64,
+        #[serde(flatten)]
+        task: Task,
+    },
+    Response {
+        now_ns: u64,
+        ticket: Ticket,
+        status: u16,
+        headers: Vec<(&'a str, String)>,
+        body: String,
+    },
+    /// The outcome is `done`, `refused`, `broken` or `timed_out`.
+    Other {
+        now_ns: u64,
+        ticket: Ticket,
+        outcome: &'static str,
+    },
+    Passed {
+        text: String,
+        #[serde(flatten)]
+        summary: Summary,
+    },
+    Failed(Box<Failure>),
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Step {
+    Send {
+        ticket: Ticket,
+        client: usize,
+        node: u32,
+        method: String,
+        path: String,
+        headers: Vec<(String, String)>,
+        body: String,
+        timeout_ns: u64,
+    },
+    Sleep(Ticket, u64),
+    Note(usize, String),
+    End(usize, Ending),
+}
+
+struct Process {
+    definition: Definition,
+    pipes: Mutex<Pipes>,
+    on_error: fn(&str) -> !,
+}
+
+struct Pipes {
+    input: BufReader<Stdin>,
+    output: Stdout,
+    buffer: Vec<u8>,
+}
+
+/// The lines travel over standard input and output. A run cannot go on without its application, so `on_error` must end this process.
+pub fn serve(on_error: fn(&str) -> !) {
+    let mut pipes = Pipes { input: BufReader::new(io::stdin()), output: io::stdout(), buffer: Vec::new() };
+    let Greeting { definition, settings } = pipes.receive().unwrap_or_else(|why| on_error(&why));
+    let process = Process { definition, pipes: Mutex::new(pipes), on_error };
+    let result = match fuzz(&process, &Settings { threads: 1, ..settings }) {
+        Ok(summary) => Line::Passed { text: summary.to_string(), summary },
+        Err(failure) => Line::Failed(failure),
+    };
+    process.pipes().send(&result).unwrap_or_else(|why| on_error(&why));
+}
+
+impl Pipes {
+    fn send(&mut self, line: &Line<'_>) -> Result<(), String> {
+        self.buffer.clear();
+        serde_json::to_writer(&mut self.buffer, line).map_err(|error| error.to_string())?;
+        self.buffer.push(b'\n');
+        self.output
+            .write_all(&self.buffer)
+            .and_then(|()| self.output.flush())
+            .map_err(|error| error.to_string())
+    }
+
+    fn receive<T: serde::de::DeserializeOwned>(&mut self) -> Result<T, String> {
+        self.buffer.clear();
+        match self.input.read_until(b'\n', &mut self.buffer) {
+            Ok(0) | Err(_) => Err("the application has ended".into()),
+            Ok(_) => serde_json::from_slice(&self.buffer)
+                .map_err(|error| format!("a line of the application is invalid: {error}")),
+        }
+    }
+}
+
+impl Process {
+    fn pipes(&self) -> MutexGuard<'_, Pipes> {
+        self.pipes.lock().expect("no thread panics with the lock")
+    }
+
+    fn exchange(&self, line: &Line<'_>) -> Vec<Action> {
+        let mut pipes = self.pipes();
+        let steps = pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>());
+        steps
+            .and_then(|steps| steps.into_iter().map(action).collect())
+            .unwrap_or_else(|why| (self.on_error)(&why))
+    }
+}
+
+impl Subject for Process {
+    fn definition(&self) -> &Definition {
+        &self.definition
+    }
+
+    fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_> {
+        self.exchange(&Line::Start { seed, nodes });
+        Box::new(self)
+    }
+}
+
+impl Program for &Process {
+    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
+        let (ticket, outcome) = match event {
+            Event::Begin(task) => return self.exchange(&Line::Begin { now_ns, task }),
+            Event::Reply(ticket, Reply::Http(response)) => {
+                let headers = response
+                    .headers()
+                    .iter()
+                    .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
+                    .collect();
+                let (status, body) = (response.status().as_u16(), text(response.body()));
+                return self.exchange(&Line::Response { now_ns, ticket, status, headers, body });
+            }
+            Event::Reply(ticket, Reply::Done) => (ticket, "done"),
+            Event::Reply(ticket, Reply::Refused) => (ticket, "refused"),
+            Event::Reply(ticket, Reply::TimedOut) => (ticket, "timed_out"),
+            Event::Reply(ticket, Reply::Broken | Reply::Frames(_)) => (ticket, "broken"),
+        };
+        self.exchange(&Line::Other { now_ns, ticket, outcome })
+    }
+}
+
+fn action(step: Step) -> Result<Action, String> {
+    Ok(match step {
+        Step::Send { ticket, client, node, method, path, headers, body, timeout_ns } => {
+            let head = http::Request::builder().method(&*method).uri(path);
+            let head = headers.iter().fold(head, |head, (name, value)| head.header(name, &*bytes(value)));
+            let request = head
+                .body(bytes(&body))
+                .map_err(|error| format!("a request of the application is invalid: {error}"))?;
+            Action::Send {
+                ticket,
+                client,
+                node,
+                request: Request::Http(Box::new(request)),
+                timeout_ns: Some(timeout_ns),
+            }
+        }
+        Step::Sleep(ticket, ns) => Action::Sleep(ticket, ns),
+        Step::Note(client, text) => Action::Note { client, text },
+        Step::End(client, ending) => Action::End { client, ending },
+    })
+}
+
+fn text(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| char::from(*byte)).collect()
+}
+
+fn bytes(text: &str) -> Bytes {
+    text.chars().map(|letter| letter as u8).collect()
+}

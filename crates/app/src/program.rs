@@ -1,0 +1,111 @@
+//! Defines what passes between the simulator and the code of an application, in any language. Clients and nodes are counted from 0.
+
+use bytes::Bytes;
+use cartwheel_sim::application::Ticket;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+/// These two tasks run once, as visits of the first client: before all others, and after the cluster has converged.
+pub const SETUP: &str = "setup";
+pub const CHECK: &str = "check";
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub struct Definition {
+    pub visits: Vec<String>,
+    pub has_setup: bool,
+    pub has_check: bool,
+    /// The name and the properties of each type, as Riak's JSON has them.
+    pub bucket_types: Vec<(String, Map<String, Value>)>,
+}
+
+pub trait Subject: Sync {
+    fn definition(&self) -> &Definition;
+
+    /// Creates the application for one run. `nodes` has the nodes that each client knows.
+    fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_>;
+}
+
+pub trait Program {
+    /// Lets the application run until all its visits wait.
+    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action>;
+}
+
+#[derive(Debug)]
+pub enum Event {
+    Begin(Task),
+    Reply(Ticket, Reply),
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Task {
+    pub client: usize,
+    pub name: String,
+    pub id: u64,
+    pub seed: u32,
+}
+
+#[derive(Debug)]
+pub enum Action {
+    /// Without `timeout_ns`, the client must abandon a request that gets no reply.
+    Send {
+        ticket: Ticket,
+        client: usize,
+        node: u32,
+        request: Request,
+        timeout_ns: Option<u64>,
+    },
+    #[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python's requests have timeouts"))]
+    Abandon(Ticket),
+    Sleep(Ticket, u64),
+    Note {
+        client: usize,
+        text: String,
+    },
+    End {
+        client: usize,
+        ending: Ending,
+    },
+}
+
+#[derive(Debug)]
+#[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python speaks only HTTP"))]
+pub enum Request {
+    Connect,
+    Frame(Bytes),
+    Http(Box<http::Request<Bytes>>),
+}
+
+#[derive(Debug)]
+pub enum Reply {
+    /// The sleep is over, or the connection is made.
+    Done,
+    #[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python speaks only HTTP"))]
+    Frames(Bytes),
+    Http(Box<http::Response<Bytes>>),
+    Refused,
+    Broken,
+    TimedOut,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    Done,
+    /// The visit has not caught an error of the client.
+    Error(String),
+    Failed(Mistake),
+}
+
+/// A failed assertion, a panic or an exception.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+pub struct Mistake {
+    /// The file and the line. Two mistakes at the same place count as the same failure.
+    pub place: String,
+    pub message: String,
+}
+
+impl Task {
+    pub fn label(&self) -> String {
+        if self.id == 0 { self.name.clone() } else { format!("{} #{}", self.name, self.id) }
+    }
+}

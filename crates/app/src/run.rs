@@ -1,0 +1,273 @@
+//! Runs an application once: creates its bucket types, and then begins its setup, its visits and its check.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::coverage::Indexer;
+use cartwheel_core::membership::{PlanError, Props, TypeError};
+use cartwheel_core::{AdminOp, Status};
+use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
+use cartwheel_sim::{Observers, Report, Scenario};
+
+use crate::gateway::Gateway;
+use crate::program::{Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Subject, Task};
+use crate::story::Story;
+
+/// No program gets as far as these tickets.
+const PREPARATION: Ticket = 1 << 61;
+const WATCH: Ticket = PREPARATION + 1;
+
+const SECOND_NS: u64 = 1_000_000_000;
+const POLL_NS: u64 = 10_000_000;
+/// Faults can keep nodes from learning of the bucket types. After this time, the visits begin anyway.
+const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
+const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
+
+pub struct Outcome {
+    pub report: Report,
+    /// This scenario lists the visits and the faults of the run.
+    pub spelled_out: Scenario,
+    /// The first mistake, and the visit that made it.
+    pub mistake: Option<(String, Mistake)>,
+    pub tallies: BTreeMap<String, Tally>,
+    pub story: Story,
+}
+
+/// The visits of one name.
+#[derive(Clone, Debug, Default)]
+pub struct Tally {
+    pub done: u64,
+    /// An error of the client has ended these visits.
+    pub errors: u64,
+    pub first_error: Option<String>,
+}
+
+struct Run<'a> {
+    definition: &'a Definition,
+    program: Box<dyn Program + 'a>,
+    gateway: Gateway,
+    story: Story,
+    founders: u32,
+    clients: usize,
+    types: &'a [(String, Props)],
+    /// The time since which the visits wait for the nodes to agree, and whether the setup is still to come.
+    waiting: Option<(u64, bool)>,
+    /// The visit of each busy client, and the time of its start.
+    tasks: BTreeMap<usize, (Task, u64)>,
+    is_watching: bool,
+    mistake: Option<(String, Mistake)>,
+    tallies: BTreeMap<String, Tally>,
+}
+
+/// `types` are the bucket types of the subject.
+pub fn run(
+    subject: &dyn Subject,
+    types: &[(String, Props)],
+    scenario: &Scenario,
+    seed: u64,
+    story: Story,
+) -> Outcome {
+    let definition = subject.definition();
+    let mut run = Run {
+        definition,
+        program: subject.start(seed, &known_nodes(scenario)),
+        gateway: Gateway::new(scenario.cluster.n),
+        story,
+        founders: scenario.cluster.nodes,
+        clients: scenario.workload.clients as usize,
+        types,
+        waiting: Some((0, definition.has_setup)),
+        tasks: BTreeMap::new(),
+        is_watching: false,
+        mistake: None,
+        tallies: BTreeMap::new(),
+    };
+    let (report, spelled_out) = application::run(scenario, seed, &mut run, Observers::default());
+    let Run { mistake, tallies, story, .. } = run;
+    Outcome { report, spelled_out, mistake, tallies, story }
+}
+
+/// A client knows the founders of its zone, or else all. Each client begins with another one.
+fn known_nodes(scenario: &Scenario) -> Vec<Vec<u32>> {
+    let (sites, founders) = (scenario.sites(), 0..scenario.cluster.nodes);
+    let of_client = |client: usize| {
+        let is_near = |node: &u32| sites.zone_of_node(*node as usize) == sites.zone_of_client(client);
+        let has_near_nodes = founders.clone().any(|node| is_near(&node));
+        let mut nodes: Vec<u32> = founders.clone().filter(|node| is_near(node) || !has_near_nodes).collect();
+        let first = client % nodes.len();
+        nodes.rotate_left(first);
+        nodes
+    };
+    (0..scenario.workload.clients as usize).map(of_client).collect()
+}
+
+impl Application for Run<'_> {
+    fn visits(&self) -> &[String] {
+        &self.definition.visits
+    }
+
+    fn indexer(&self) -> Indexer {
+        cartwheel_riak::index::entries
+    }
+
+    fn is_busy(&self) -> bool {
+        self.mistake.is_none() && (self.waiting.is_some() || !self.tasks.is_empty())
+    }
+
+    fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput) {
+        if self.mistake.is_some() {
+            return;
+        }
+        let once = |name: &str| Task { client: 0, name: name.into(), id: 0, seed: 0 };
+        match input {
+            AppInput::Start | AppInput::Woken(PREPARATION) => {
+                if self.prepare(cluster) {
+                    self.begin(cluster, once(SETUP));
+                }
+            }
+            AppInput::Changed(PREPARATION, Err(PlanError::Type(error)))
+                if error != TypeError::AlreadyActive =>
+            {
+                self.fail("a bucket type".into(), "its creation", error.to_string());
+            }
+            AppInput::Woken(WATCH) => self.watch(cluster),
+            AppInput::Visit(visit) => {
+                self.begin(
+                    cluster,
+                    Task {
+                        client: visit.client as usize - 1,
+                        name: visit.name,
+                        id: visit.id,
+                        seed: visit.seed,
+                    },
+                );
+            }
+            AppInput::Converged
+                if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|it| it.done > 0) =>
+            {
+                self.begin(cluster, once(CHECK));
+            }
+            input => {
+                if let Some((ticket, reply)) = self.gateway.handle(cluster, &mut self.story, input) {
+                    self.step(cluster, Event::Reply(ticket, reply));
+                }
+            }
+        }
+    }
+}
+
+impl Run<'_> {
+    /// Takes the next step towards the first visits. It returns whether the setup must begin now.
+    fn prepare(&mut self, cluster: &mut Cluster<'_, '_>) -> bool {
+        let Some((since_ns, needs_setup)) = self.waiting else { return false };
+        let serving =
+            (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
+        let is_late = cluster.now_ns() >= since_ns + PREPARATION_NS_MAX;
+        let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
+        let has_types = serving.is_some() && next.is_none();
+        if let Some((node, op)) = next {
+            cluster.change(PREPARATION, node, op);
+        }
+        if !(is_late || has_types && cluster.is_ready()) {
+            cluster.wake(PREPARATION, POLL_NS);
+            return false;
+        }
+        self.waiting = None;
+        if !needs_setup {
+            (0..self.clients).for_each(|client| cluster.resume(client));
+        }
+        needs_setup
+    }
+
+    fn next_change(&self, status: &Status<'_>) -> Option<AdminOp> {
+        let (name, props) =
+            self.types.iter().find(|(name, _)| !status.cluster().has_type(name.as_bytes()))?;
+        let (name, props) = (name.as_bytes().to_vec(), props.clone());
+        let exists = status.cluster().types.contains_key(&name);
+        Some(if exists { AdminOp::ActivateType { name } } else { AdminOp::CreateType { name, props } })
+    }
+
+    fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
+        self.story.begin_task(&task);
+        self.tasks.insert(task.client, (task.clone(), cluster.now_ns()));
+        if !std::mem::replace(&mut self.is_watching, true) {
+            cluster.wake(WATCH, SECOND_NS);
+        }
+        self.step(cluster, Event::Begin(task));
+    }
+
+    fn watch(&mut self, cluster: &mut Cluster<'_, '_>) {
+        let late = self.tasks.values().find(|(_, began_ns)| cluster.now_ns() > began_ns + VISIT_NS_MAX);
+        if let Some((task, _)) = late {
+            let message = "it has not ended after ten simulated minutes. It repeats a request for ever, or it waits for something \
+                           that is not simulated, such as a thread or a socket of its own";
+            self.story.note(cluster.now_ns(), task.client, || "still runs".into());
+            self.fail(task.label(), "its time limit", message.into());
+        }
+        self.is_watching = !self.tasks.is_empty();
+        if self.is_watching {
+            cluster.wake(WATCH, SECOND_NS);
+        }
+    }
+
+    fn fail(&mut self, who: String, place: &str, message: String) {
+        self.mistake.get_or_insert((who, Mistake { place: place.into(), message }));
+    }
+
+    fn step(&mut self, cluster: &mut Cluster<'_, '_>, event: Event) {
+        for action in self.program.step(cluster.now_ns(), event) {
+            match action {
+                Action::Send { ticket, client, node, request, timeout_ns } => {
+                    self.gateway.send(
+                        (cluster, &mut self.story),
+                        (ticket, client, node),
+                        request,
+                        timeout_ns,
+                    );
+                }
+                Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
+                Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(2 * VISIT_NS_MAX)),
+                Action::Note { client, text } => {
+                    self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
+                }
+                Action::End { client, ending } => self.end(cluster, client, ending),
+            }
+        }
+    }
+
+    fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
+        let Some((task, _)) = self.tasks.remove(&client) else { return };
+        let (tally, is_done) =
+            (self.tallies.entry(task.name.clone()).or_default(), matches!(ending, Ending::Done));
+        match ending {
+            Ending::Done => tally.done += 1,
+            Ending::Error(error) => {
+                self.story.note(cluster.now_ns(), client, || format!("ends with an error: {error}"));
+                tally.errors += 1;
+                tally.first_error.get_or_insert_with(|| error.clone());
+                if task.name == CHECK {
+                    self.fail(
+                        task.label(),
+                        "a request",
+                        format!("the client failed, although the cluster had healed: {error}"),
+                    );
+                }
+            }
+            Ending::Failed(Mistake { place, message }) => {
+                self.story.note(cluster.now_ns(), client, || "FAILS".into());
+                self.fail(task.label(), &place, message);
+            }
+        }
+        match &*task.name {
+            // The setup may have changed properties. If a fault has ended it, the visits would lack what it prepares.
+            SETUP if is_done => {
+                self.waiting = Some((cluster.now_ns(), false));
+                cluster.wake(PREPARATION, 0);
+            }
+            SETUP | CHECK => {}
+            _ => {
+                cluster.count_visit(is_done);
+                cluster.resume(client);
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Runs the visits of one run on a runtime of tokio whose clock is the simulator's.
+
+use std::future::poll_fn;
+use std::panic::AssertUnwindSafe;
+use std::rc::Rc;
+use std::task::Poll;
+use std::time::Duration;
+
+use cartwheel_client::simulation::set_world;
+use cartwheel_client::{Client, Error};
+use cartwheel_sim::application::Ticket;
+use cartwheel_sim::streams::Draws;
+use futures_util::future::LocalBoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use tokio::runtime::{self, Handle, Runtime};
+use tokio::task::coop::unconstrained;
+use tokio::task::yield_now;
+use tokio::time::{Instant, advance};
+
+use super::world::{Outbox, SimulatedWorld, address};
+use super::{App, Visit, panics};
+use crate::program::{Action, Ending, Event, Mistake, Program, Task};
+
+/// Tokio does not tell when its next timer is due. So while a visit runs, its clock advances in the steps that its timers have. While
+/// nothing happens, the steps grow, and make a timer late by at most a hundredth.
+const TICK_NS: u64 = 1_000_000;
+/// The ticket of a tick has this bit, and its time.
+const TICK: Ticket = 1 << 60;
+
+/// Returns the action that lets the timers fire which are due at `due_ns`.
+pub fn tick(now_ns: u64, due_ns: u64) -> Action {
+    let due_ns = due_ns.min(TICK / 2).next_multiple_of(TICK_NS);
+    Action::Sleep(TICK | due_ns, due_ns - now_ns)
+}
+
+/// Tasks that a visit has spawned get this many turns in each step. What remains waits for the next tick.
+const TURNS: usize = 8;
+
+pub struct Executor<'a, S> {
+    app: &'a App<S>,
+    visits: FuturesUnordered<LocalBoxFuture<'static, Action>>,
+    state: Rc<S>,
+    clients: Vec<Client>,
+    outbox: Outbox,
+    began: Instant,
+    now_ns: u64,
+    last_action_ns: u64,
+    next_tick_ns: u64,
+    runtime: Runtime,
+}
+
+impl<'a, S: 'static> Executor<'a, S> {
+    pub fn new(app: &'a App<S>, seed: u64, nodes: &[Vec<u32>]) -> Self {
+        let runtime = runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
+        let (runtime, outbox) =
+            (runtime.expect("a runtime without I/O needs nothing of the system"), Outbox::default());
+        set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), seed))));
+        let entered = runtime.enter();
+        let client = |(client, nodes): (usize, &Vec<u32>)| {
+            let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
+            built.unwrap_or_else(|error| panic!("the settings of the client are invalid: {error}"))
+        };
+        let (clients, state, began) =
+            (nodes.iter().enumerate().map(client).collect(), Rc::new((app.new_state)()), Instant::now());
+        drop(entered);
+        Self {
+            app,
+            visits: FuturesUnordered::new(),
+            state,
+            clients,
+            outbox,
+            began,
+            now_ns: 0,
+            last_action_ns: 0,
+            next_tick_ns: 0,
+            runtime,
+        }
+    }
+
+    fn begin(&mut self, Task { client, name, id, seed }: Task) {
+        let (_, function) =
+            self.app.functions.iter().rfind(|(of, _)| *of == name).expect("the names were checked");
+        let (random, outbox) = (Draws::from(u64::from(seed)).into(), self.outbox.clone());
+        let visit = Visit {
+            client: self.clients[client].clone(),
+            number: client,
+            id,
+            random,
+            run_began: self.began,
+            outbox,
+        };
+        let running = AssertUnwindSafe(function(visit, Rc::clone(&self.state))).catch_unwind();
+        self.visits.push(Box::pin(running.map(move |result| {
+            let ending = match result {
+                Ok(Ok(())) => Ending::Done,
+                // No fault excuses these. The application has misread what the store has returned.
+                Ok(Err(error @ (Error::Siblings { .. } | Error::Value(_)))) => {
+                    Ending::Failed(Mistake { place: "a value".into(), message: error.to_string() })
+                }
+                Ok(Err(error)) => Ending::Error(error.to_string()),
+                Err(_) => Ending::Failed(panics::take_last()),
+            };
+            Action::End { client, ending }
+        })));
+    }
+}
+
+impl<S: 'static> Program for Executor<'_, S> {
+    fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action> {
+        match event {
+            Event::Begin(task) => {
+                self.last_action_ns = now_ns;
+                self.begin(task);
+            }
+            Event::Reply(ticket, reply) => self.outbox.reply(ticket, reply),
+        }
+        let passed = Duration::from_nanos(now_ns - std::mem::replace(&mut self.now_ns, now_ns));
+        let (visits, outbox) = (&mut self.visits, &self.outbox);
+        let work = async {
+            advance(passed).await;
+            for _ in 0..TURNS {
+                poll_fn(|context| {
+                    while let Poll::Ready(Some(end)) = visits.poll_next_unpin(context) {
+                        outbox.push(end);
+                    }
+                    Poll::Ready(())
+                })
+                .await;
+                if Handle::current().metrics().num_alive_tasks() == 0 {
+                    break;
+                }
+                yield_now().await;
+            }
+        };
+        panics::quietly(|| self.runtime.block_on(unconstrained(work)));
+        let mut actions = self.outbox.take();
+        if !actions.is_empty() {
+            self.last_action_ns = now_ns;
+        }
+        let due_ns = (now_ns + 1 + (now_ns - self.last_action_ns) / 100).next_multiple_of(TICK_NS);
+        if !self.visits.is_empty() && (self.next_tick_ns <= now_ns || due_ns < self.next_tick_ns) {
+            self.next_tick_ns = due_ns;
+            actions.push(tick(now_ns, due_ns));
+        }
+        actions
+    }
+}
+
+impl<S> Drop for Executor<'_, S> {
+    fn drop(&mut self) {
+        set_world(None);
+    }
+}

@@ -1,0 +1,161 @@
+//! Gives the real client connections to simulated nodes.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::task::{Context, Poll, ready};
+
+use bytes::{Bytes, BytesMut};
+use cartwheel_client::simulation::{Connecting, Transport, World};
+use cartwheel_sim::application::Ticket;
+use cartwheel_sim::streams::Draws;
+use futures_util::FutureExt;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::oneshot;
+
+use crate::program::{Action, Reply, Request};
+
+/// Collects the actions of a step, and passes replies to those who wait for them.
+#[derive(Clone, Default)]
+pub struct Outbox(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    actions: Vec<Action>,
+    waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
+    last_ticket: Ticket,
+}
+
+/// If this is dropped before the reply, the request is abandoned.
+struct Pending {
+    outbox: Outbox,
+    ticket: Ticket,
+    reply: oneshot::Receiver<Reply>,
+}
+
+impl Outbox {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("no thread panics with the lock")
+    }
+
+    pub fn push(&self, action: Action) {
+        self.state().actions.push(action);
+    }
+
+    pub fn take(&self) -> Vec<Action> {
+        std::mem::take(&mut self.state().actions)
+    }
+
+    pub fn reply(&self, ticket: Ticket, reply: Reply) {
+        let waiting = self.state().waiting.remove(&ticket);
+        _ = waiting.map(|waiting| waiting.send(reply));
+    }
+
+    fn send(&self, (client, node): (usize, u32), request: Request) -> Pending {
+        let (mut state, (sender, reply)) = (self.state(), oneshot::channel());
+        state.last_ticket += 1;
+        let ticket = state.last_ticket;
+        state.waiting.insert(ticket, sender);
+        state.actions.push(Action::Send { ticket, client, node, request, timeout_ns: None });
+        Pending { outbox: self.clone(), ticket, reply }
+    }
+}
+
+impl Drop for Pending {
+    fn drop(&mut self) {
+        let mut state = self.outbox.state();
+        if state.waiting.remove(&self.ticket).is_some() {
+            state.actions.push(Action::Abandon(self.ticket));
+        }
+    }
+}
+
+pub struct SimulatedWorld {
+    outbox: Outbox,
+    random: RefCell<Draws>,
+}
+
+pub fn address(client: usize, node: u32) -> String {
+    format!("n{}:{}", node + 1, client + 1)
+}
+
+fn parse_address(address: &str) -> Option<(usize, u32)> {
+    let (node, client) = address.strip_prefix('n')?.split_once(':')?;
+    Some((client.parse::<usize>().ok()?.checked_sub(1)?, node.parse::<u32>().ok()?.checked_sub(1)?))
+}
+
+impl SimulatedWorld {
+    pub fn new(outbox: Outbox, seed: u64) -> Self {
+        Self { outbox, random: Draws::from(seed).into() }
+    }
+}
+
+impl World for SimulatedWorld {
+    fn connect(&self, address: &str) -> Connecting {
+        let ends = parse_address(address)
+            .unwrap_or_else(|| panic!("{address} is not simulated; use the client of the visit"));
+        let outbox = self.outbox.clone();
+        Box::pin(async move {
+            let mut pending = outbox.send(ends, Request::Connect);
+            let Ok(Reply::Done) = (&mut pending.reply).await else {
+                return Err(ErrorKind::ConnectionRefused.into());
+            };
+            let stream =
+                Stream { outbox, ends, written: BytesMut::new(), pending: None, received: Bytes::new() };
+            Ok(Box::new(stream) as Box<dyn Transport>)
+        })
+    }
+
+    fn random_bits(&self) -> u64 {
+        self.random.borrow_mut().bits()
+    }
+}
+
+struct Stream {
+    outbox: Outbox,
+    ends: (usize, u32),
+    written: BytesMut,
+    pending: Option<Pending>,
+    received: Bytes,
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(mut self: Pin<&mut Self>, _: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.written.extend_from_slice(bytes);
+        Poll::Ready(Ok(bytes.len()))
+    }
+
+    /// The client flushes once after each request.
+    fn poll_flush(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let frame = std::mem::take(&mut self.written).freeze();
+        self.pending = Some(self.outbox.send(self.ends, Request::Frame(frame)));
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        room: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.received.is_empty() {
+            let Some(pending) = &mut self.pending else { return Poll::Pending };
+            let reply = ready!(pending.reply.poll_unpin(context));
+            self.pending = None;
+            let Ok(Reply::Frames(frames)) = reply else {
+                return Poll::Ready(Err(ErrorKind::ConnectionReset.into()));
+            };
+            self.received = frames;
+        }
+        let length = room.remaining().min(self.received.len());
+        room.put_slice(&self.received.split_to(length));
+        Poll::Ready(Ok(()))
+    }
+}

@@ -1,0 +1,234 @@
+//! Tells what the visits of a run have asked and got, with their values.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::coverage::{CoverageError, Entry, Query};
+use cartwheel_core::datatype::MergedValue;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{Answer, ClientOp, Key, Quorum};
+use cartwheel_riak::content::Content;
+use cartwheel_riak::serve::shown_to_client;
+use cartwheel_sim::Scenario;
+use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
+use cartwheel_sim::trace::{data_type_in_words, fault_in_words};
+
+use crate::program::Task;
+
+/// A longer story loses its middle.
+const LINES_MAX: usize = 60;
+const VALUE_LETTERS_MAX: usize = 100;
+
+/// Most runs need no story, and then all methods do nothing.
+#[derive(Debug, Default)]
+pub struct Story {
+    is_told: bool,
+    lines: Vec<Line>,
+    /// The line of each running request, and whether it is a read.
+    open: BTreeMap<Ticket, (usize, bool)>,
+    /// The present visit of each client.
+    labels: BTreeMap<usize, String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Line {
+    at_ns: u64,
+    who: String,
+    text: String,
+    /// The whole request, of which the text shows only a part. A note has none.
+    request: Option<(Option<RequestId>, Option<ClientOp>)>,
+}
+
+impl Story {
+    pub fn told() -> Self {
+        Self { is_told: true, ..Self::default() }
+    }
+
+    pub fn begin_task(&mut self, task: &Task) {
+        if self.is_told {
+            self.labels.insert(task.client, task.label());
+        }
+    }
+
+    pub fn note(&mut self, at_ns: u64, client: usize, text: impl FnOnce() -> String) {
+        if self.is_told {
+            let who = self.labels.get(&client).cloned().unwrap_or_default();
+            self.lines.push(Line { at_ns, who, text: one_line(&text()), request: None });
+        }
+    }
+
+    pub fn begin_execution(
+        &mut self,
+        at_ns: u64,
+        place: (Ticket, usize, u32),
+        (id, key, op): (RequestId, &Key, &ClientOp),
+    ) {
+        if !self.is_told {
+            return;
+        }
+        let text = match op {
+            ClientOp::Get(_) => format!("reads {key}"),
+            ClientOp::Put { value: Value::Tombstone, .. } => format!("deletes {key}"),
+            ClientOp::Put { value, context, .. } => {
+                let blindly = if *context == Context::EMPTY { " without a context" } else { "" };
+                format!("writes {} to {key}{blindly}", value_in_words(value))
+            }
+            ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
+        };
+        self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));
+    }
+
+    pub fn begin_listing(&mut self, at_ns: u64, place: (Ticket, usize, u32), query: &Query) {
+        let text = match query {
+            _ if !self.is_told => return,
+            Query::Buckets { .. } => "lists the buckets".to_owned(),
+            Query::Keys { bucket, .. } => format!("lists the keys of {}", bytes_in_words(&bucket.name)),
+            Query::Index { bucket, field, .. } => {
+                format!("queries {} of {}", bytes_in_words(field), bytes_in_words(&bucket.name))
+            }
+        };
+        self.begin_request(at_ns, place, &text, (None, None));
+    }
+
+    fn begin_request(
+        &mut self,
+        at_ns: u64,
+        (ticket, client, node): (Ticket, usize, u32),
+        text: &str,
+        request: (Option<RequestId>, Option<ClientOp>),
+    ) {
+        self.open.insert(ticket, (self.lines.len(), matches!(request.1, Some(ClientOp::Get(_)))));
+        self.note(at_ns, client, || format!("{text} at n{}", node + 1));
+        self.lines.last_mut().expect("the note is there").request = Some(request);
+    }
+
+    pub fn end_execution(&mut self, ticket: Ticket, result: &Result<Answer, AttemptFailure>) {
+        let is_read = self.open.get(&ticket).is_some_and(|(_, is_read)| *is_read);
+        self.end_request(ticket, || match result {
+            Ok(answer) if is_read => answer_in_words(answer),
+            Ok(_) => "ok".into(),
+            Err(AttemptFailure::Error(error)) => error.to_string(),
+            Err(AttemptFailure::Unreachable) => "the node is down".into(),
+            Err(AttemptFailure::Disconnected) => "the connection broke".into(),
+        });
+    }
+
+    pub fn end_listing(&mut self, ticket: Ticket, result: &Result<Vec<Entry>, CoverageError>) {
+        self.end_request(ticket, || match result {
+            Ok(entries) if entries.is_empty() => "nothing".into(),
+            Ok(entries) => {
+                bytes_in_words(&Vec::from_iter(entries.iter().map(|it| &it.key[..])).join(&b", "[..]))
+            }
+            Err(error) => error.to_string(),
+        });
+    }
+
+    pub fn end_request(&mut self, ticket: Ticket, result: impl FnOnce() -> String) {
+        if let Some((line, _)) = self.open.remove(&ticket) {
+            self.lines[line].text += &format!(": {}", one_line(&result()));
+        }
+    }
+
+    /// `scenario` lists the faults of the run.
+    pub fn text(&self, scenario: &Scenario) -> String {
+        let faults = scenario.fault.iter().map(|fault| Line {
+            at_ns: fault.at().ns(),
+            who: "fault".into(),
+            text: fault_in_words(fault),
+            request: None,
+        });
+        let mut lines: Vec<Line> = faults.chain(self.lines.iter().cloned()).collect();
+        lines.sort_by_key(|line| line.at_ns);
+        let width = lines.iter().map(|line| line.who.chars().count()).max().unwrap_or(0);
+        let mut lines: Vec<String> = lines.iter().map(|line| line.text(width)).collect();
+        if lines.len() > LINES_MAX {
+            let left_out = lines.len() - LINES_MAX;
+            lines.splice(LINES_MAX / 2..LINES_MAX / 2 + left_out, [format!("  ({left_out} more lines)")]);
+        }
+        lines.join("\n")
+    }
+
+    /// Describes the first request in which two runs differ.
+    pub fn first_difference(&self, other: &Self) -> Option<String> {
+        let [one, other] =
+            [self, other].map(|story| Vec::from_iter(story.lines.iter().filter(|it| it.request.is_some())));
+        let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
+        let [first, second] = [one, other]
+            .map(|lines| lines.get(index).map_or("  no further request".into(), |line| line.text(0)));
+        let hidden = if first == second {
+            "\nThey differ in the request id, the metadata, the options, or the end of a long value."
+        } else {
+            ""
+        };
+        Some(format!(
+            "Request {} is the first that differs:\n\n  first run: {first}\n  second run:{second}\n{hidden}",
+            index + 1
+        ))
+    }
+}
+
+impl Line {
+    fn text(&self, width: usize) -> String {
+        format!("{:>9.4} s  {:width$}  {}", self.at_ns as f64 / 1e9, self.who, self.text)
+    }
+}
+
+/// Names the options that differ from those of the bucket.
+fn options_in_words(op: &ClientOp) -> String {
+    let (names, quorums, n, is_sloppy, is_conditional) = match op {
+        ClientOp::Get(it) => (["r", "pr"], [Some(it.r), it.pr], it.n, it.sloppy, false),
+        ClientOp::Put { options: it, .. } | ClientOp::Update { options: it, .. } => {
+            (["w", "pw"], [Some(it.w), it.pw], it.n, it.sloppy, it.condition.is_some())
+        }
+    };
+    let quorum = |(name, quorum)| match quorum {
+        None | Some(Quorum::Default) => None,
+        Some(Quorum::Count(count)) => Some(format!("{name}={count}")),
+        Some(word) => Some(format!("{name}={word:?}").to_lowercase()),
+    };
+    let mut options: Vec<String> = names.into_iter().zip(quorums).filter_map(quorum).collect();
+    options.extend(n.map(|n| format!("n_val={n}")));
+    options.extend((!is_sloppy).then(|| "sloppy_quorum=false".into()));
+    options.extend(is_conditional.then(|| "on a condition".into()));
+    if options.is_empty() { String::new() } else { format!(" ({})", options.join(", ")) }
+}
+
+fn answer_in_words(answer: &Answer) -> String {
+    if let Some(value) = MergedValue::of_any(&answer.siblings) {
+        return data_type_in_words(&value);
+    }
+    let shown = shown_to_client(answer.clone(), RequestId(0));
+    let values: Vec<String> =
+        shown.siblings.versions().iter().map(|version| value_in_words(&version.value)).collect();
+    match values.len() {
+        _ if !shown.siblings.is_found() => "not found".into(),
+        1 => values.concat(),
+        count => format!("{count} siblings, {}", values.join(" and ")),
+    }
+}
+
+fn value_in_words(value: &Value) -> String {
+    match value {
+        Value::Data(data) => {
+            bytes_in_words(&Content::from_data(data).map_or_else(|_| data.clone(), |content| content.value))
+        }
+        Value::Tombstone => "a delete".into(),
+        Value::DataType(value) => data_type_in_words(value),
+    }
+}
+
+fn bytes_in_words(bytes: &[u8]) -> String {
+    let Ok(text) = std::str::from_utf8(bytes) else { return format!("{} bytes", bytes.len()) };
+    match text.char_indices().nth(VALUE_LETTERS_MAX) {
+        Some((end, _)) => format!("{}... ({} bytes)", &text[..end], bytes.len()),
+        None if text.is_empty() => "an empty value".into(),
+        None => text.into(),
+    }
+}
+
+/// Escapes control characters, so that the values of users can neither break lines nor drive the terminal.
+fn one_line(text: &str) -> String {
+    text.chars()
+        .map(|letter| if letter.is_control() { letter.escape_debug().to_string() } else { letter.into() })
+        .collect()
+}

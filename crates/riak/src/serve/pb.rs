@@ -1,0 +1,97 @@
+//! Serves objects and data types over protocol buffers.
+
+use bytes::Bytes;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::membership::{Bucket, EffectiveProps};
+
+use super::{Node, read_for_delete};
+use crate::pb::message::{
+    DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
+    RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetReq, RpbGetResp, RpbPutReq, RpbPutResp,
+};
+use crate::pb::{Delete, DtFetch, DtUpdate, Get, LegacyCounter, Put, Refusal, kind_of, request_id};
+use crate::props::Owner;
+
+pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
+    let get = Get::new(request, node.defaults())?;
+    get.answer(&node.submit(node.new_request_id(), &get.key, get.op(), get.timeout).await?)
+}
+
+pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
+    let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let put = Put::new(request, node.defaults())?;
+    let limit = node.value_bytes_max();
+    if put.value_bytes() > limit {
+        return Err(Refusal::ValueTooLarge { limit });
+    }
+    let key = put.key(id)?;
+    put.answer(&key, &node.submit(id, &key, put.op(), put.timeout).await?)
+}
+
+pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {
+    let Some(delete) = Delete::new(request, node.defaults())? else { return Ok(()) };
+    let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let context = match &delete.context {
+        Some(context) => Some(context.clone()),
+        None => {
+            let read = read_for_delete(node, id, &delete.key, delete.read_op(), delete.timeout).await?;
+            Delete::context_from_read(&read)
+        }
+    };
+    if let Some(context) = context {
+        node.submit(id, &delete.key, delete.write_op(context), delete.timeout).await?;
+    }
+    Ok(())
+}
+
+pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
+    let fetch = DtFetch::new(request, node.defaults())?;
+    let kind = kind_of(&fetch.bucket, effective_props(node, &fetch.bucket).await?.as_ref())?;
+    Ok(fetch.answer(kind, &node.submit(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await?))
+}
+
+pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
+    let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let update = DtUpdate::new(request, node.defaults())?;
+    let limit = node.value_bytes_max();
+    if update.value_bytes() > limit as u64 {
+        return Err(Refusal::ValueTooLarge { limit });
+    }
+    let effective_props = effective_props(node, &update.bucket).await?;
+    let kind = kind_of(&update.bucket, effective_props.as_ref())?;
+    let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
+    let key = update.key(id)?;
+    let op = update.op(kind, &effective_props)?;
+    Ok(update.answer(&key, &super::update(node, id, &key, op, update.timeout, update.returns_value).await?))
+}
+
+pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result<RpbCounterGetResp, Refusal> {
+    let counter = LegacyCounter::get(request, node.defaults())?;
+    let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
+    let op = counter.op(&effective_props)?;
+    let answer = node.submit(node.new_request_id(), &counter.key, op, None).await?;
+    Ok(RpbCounterGetResp { value: counter.value(&answer) })
+}
+
+pub async fn update_counter(
+    node: &impl Node,
+    request: &RpbCounterUpdateReq,
+) -> Result<RpbCounterUpdateResp, Refusal> {
+    let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let counter = LegacyCounter::update(request, node.defaults())?;
+    let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
+    let op = counter.op(&effective_props)?;
+    let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
+    Ok(RpbCounterUpdateResp { value: counter.value(&answer) })
+}
+
+/// Returns `None` if the bucket type does not exist.
+async fn effective_props(node: &impl Node, bucket: &Bucket) -> Result<Option<EffectiveProps>, Refusal> {
+    let props = node.props(&Owner::Bucket(bucket.clone())).await;
+    Ok(props.map_err(|why| Refusal::Other(why.message))?.map(|props| props.effective_props))
+}
+
+/// A client that repeats a request must send the same id.
+fn request_id_or_new(node: &impl Node, field: Option<&Bytes>) -> Result<RequestId, Refusal> {
+    Ok(request_id(field)?.unwrap_or_else(|| node.new_request_id()))
+}

@@ -1,0 +1,42 @@
+# Runs new seeds of the general swarm each night, on eight machines. Copy this file to .github/workflows/.
+name: fuzz
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  build:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v5
+      - run: cargo build --release --locked
+      - uses: actions/upload-artifact@v5
+        with:
+          name: cartwheel
+          path: target/release/cartwheel
+  fuzz:
+    needs: build
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3, 4, 5, 6, 7, 8]
+    steps:
+      - uses: actions/download-artifact@v6
+        with:
+          name: cartwheel
+      # With `exec`, the campaign gets the signal of a cancelled job, and writes what it has found.
+      - env:
+          SHARD: ${{ matrix.shard }}/${{ strategy.job-total }}
+        run: |
+          chmod +x cartwheel
+          first=$((GITHUB_RUN_NUMBER * 10000000))
+          exec ./cartwheel fuzz --seeds "$first..$((first + 10000000))" --shard "$SHARD" --budget 50m --junit fuzz-failures/junit.xml
+      - if: ${{ !success() }}
+        uses: actions/upload-artifact@v5
+        with:
+          name: failures-${{ matrix.shard }}
+          path: fuzz-failures

@@ -1,0 +1,81 @@
+//! A counter that is read, increased and written loses concurrent increments. A counter as data type counts each of them once.
+
+use std::cell::Cell;
+
+use cartwheel_app::App;
+use cartwheel_client::{Client, Error, Props};
+
+use crate::{SCENARIO, expect_story};
+
+trait Likes: 'static {
+    async fn like(client: &Client) -> Result<(), Error>;
+    async fn likes(client: &Client) -> Result<i64, Error>;
+}
+
+struct ByReadAndWrite;
+
+fn highest(siblings: Vec<i64>) -> i64 {
+    siblings.into_iter().max().unwrap_or(0)
+}
+
+impl Likes for ByReadAndWrite {
+    async fn like(client: &Client) -> Result<(), Error> {
+        client.bucket("posts").update_json("likes", |siblings| highest(siblings) + 1).await.map(drop)
+    }
+
+    async fn likes(client: &Client) -> Result<i64, Error> {
+        Ok(highest(client.bucket("posts").get("likes").await?.parse_json()?))
+    }
+}
+
+struct AsCounter;
+
+impl Likes for AsCounter {
+    async fn like(client: &Client) -> Result<(), Error> {
+        client.bucket_type("counters").bucket("posts").counter("likes").increment(1).store().await.map(drop)
+    }
+
+    async fn likes(client: &Client) -> Result<i64, Error> {
+        Ok(client
+            .bucket_type("counters")
+            .bucket("posts")
+            .counter("likes")
+            .fetch()
+            .await?
+            .copied()
+            .unwrap_or(0))
+    }
+}
+
+/// A like that has ended with an error may count or not.
+#[derive(Default)]
+struct Tally {
+    tried: Cell<i64>,
+    confirmed: Cell<i64>,
+}
+
+fn blog<L: Likes>() -> App<Tally> {
+    App::new(Tally::default)
+        .bucket_type("counters", &Props { datatype: Some("counter".into()), ..Props::default() })
+        .visit("like", async |v, tally| {
+            tally.tried.update(|count| count + 1);
+            L::like(v.client()).await?;
+            tally.confirmed.update(|count| count + 1);
+            Ok(())
+        })
+        .finally(async |v, tally| {
+            let (likes, expected) = (L::likes(v.client()).await?, tally.confirmed.get()..=tally.tried.get());
+            assert!(expected.contains(&likes), "the post has {likes} likes instead of {expected:?}");
+            Ok(())
+        })
+}
+
+#[test]
+fn reading_and_writing_loses_likes() {
+    expect_story(blog::<ByReadAndWrite>(), "likes instead of");
+}
+
+#[test]
+fn a_counter_counts_each_like_once() {
+    blog::<AsCounter>().fuzz(SCENARIO, 0..2);
+}

@@ -1,0 +1,88 @@
+import contextlib
+import itertools
+import json
+import os
+import random
+import socket
+import subprocess
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+import cartwheel
+from cartwheel._command import binary
+
+
+@dataclass
+class Cluster:
+    directory: Path
+    port: int
+
+    @property
+    def nodes(self):
+        return [f"127.0.0.1:{self.port + 10 * node}" for node in range(3)]
+
+    def run(self, *arguments):
+        environment = {**os.environ, "CARTWHEEL_NODE": f"http://{self.nodes[0]}"}
+        subprocess.run([binary(), *arguments], env=environment, check=True, capture_output=True)
+
+
+def is_free(port):
+    with socket.socket() as probe, contextlib.suppress(OSError):
+        probe.bind(("127.0.0.1", port))
+        return True
+
+
+@contextlib.contextmanager
+def dev_cluster(directory, *options):
+    ports = (random.randrange(20_000, 30_000) for _ in itertools.count())
+    port = next(port for port in ports if all(map(is_free, range(port - 11, port + 23))))
+    command = [binary(), "dev", "--data", directory, "--http-port", str(port), *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            assert any(line.startswith("ready") for line in process.stdout), "the cluster has not started"
+            yield Cluster(directory, port)
+        finally:
+            process.terminate()
+
+
+def eventually(attempt):
+    """Nodes learn of changes by gossip."""
+    for _ in range(100):
+        with contextlib.suppress(cartwheel.Error):
+            return attempt()
+        time.sleep(0.1)
+    return attempt()
+
+
+@pytest.fixture(scope="session")
+def cluster(tmp_path_factory):
+    with dev_cluster(tmp_path_factory.mktemp("cluster")) as cluster:
+        for datatype in ["counter", "set", "map", "hll"]:
+            cluster.run("admin", "bucket-type", "create", f"{datatype}s", json.dumps({"props": {"datatype": datatype}}))
+            cluster.run("admin", "bucket-type", "activate", f"{datatype}s")
+        for node in cluster.nodes:
+            eventually(cartwheel.Client(node).hll("any", "key", bucket_type="hlls").fetch)
+        yield cluster
+
+
+@pytest.fixture
+def client(cluster):
+    with cartwheel.Client(cluster.nodes) as client:
+        yield client
+
+
+@pytest.fixture
+def expect_story(tmp_path):
+    """The test of a mistake passes if the simulator finds it. `pytest -s` prints the story."""
+
+    def expect(app, words):
+        with pytest.raises(cartwheel.Failure, match=words) as caught:
+            cartwheel.fuzz(app, "shopping-cart", seeds=100, failures=tmp_path)
+        print(caught.value)
+        assert "The fault is in the application" in str(caught.value)
+        assert 1 <= caught.value.visits <= 6
+
+    return expect

@@ -1,0 +1,58 @@
+"""A client for the key-value store Cartwheel, and a simulator that finds lost writes in your own code.
+
+`Client` talks to real nodes. `App`, `visit` and `fuzz` run the same code against a simulated cluster with faults.
+`run` and `sweep` run the simulator's own scenarios. `docs/use/python.md` is the manual.
+"""
+
+from ._app import App, Visit, visit
+from ._client import Client
+from ._data_types import Counter, Hll, Map, Set
+from ._errors import (
+    Broken,
+    ConditionFailed,
+    Denied,
+    Error,
+    NoSuchType,
+    NotPresent,
+    Overloaded,
+    QuorumUnmet,
+    Refused,
+    Siblings,
+    TimedOut,
+    Unreachable,
+)
+from ._fuzz import Failure, Summary, fuzz
+from ._lab import Interrupted, Report, run, sweep
+from ._objects import Content, Object
+
+__all__ = [
+    "App",
+    "Broken",
+    "Client",
+    "ConditionFailed",
+    "Content",
+    "Counter",
+    "Denied",
+    "Error",
+    "Failure",
+    "Hll",
+    "Interrupted",
+    "Map",
+    "NoSuchType",
+    "NotPresent",
+    "Object",
+    "Overloaded",
+    "QuorumUnmet",
+    "Refused",
+    "Report",
+    "Set",
+    "Siblings",
+    "Summary",
+    "TimedOut",
+    "Unreachable",
+    "Visit",
+    "fuzz",
+    "run",
+    "sweep",
+    "visit",
+]
