@@ -1,6 +1,6 @@
 //! Simulates an application that runs in another process, in lock step over lines of JSON. The Python package is the other side.
 //!
-//! The application sends a [`Greeting`]. Then it gets one line at a time, and answers each with a list of [`Step`]s, until a line has
+//! The application sends a `Greeting`. Then it gets one line at a time, and answers each with a list of `Step`s, until a line has
 //! the result of the campaign. Bytes travel as the text of Latin-1.
 
 use std::io::{self, BufRead, BufReader, Stdin, Stdout, Write};

@@ -15,7 +15,7 @@ use crate::{Comparison, Lab, Row, Section, Source};
 
 const SOURCE: &str = "Bailis et al., \"Probabilistically Bounded Staleness\", VLDB 2012";
 
-/// The tolerances are three standard errors for this number of trials.
+/// The tolerances are meant for this number of trials.
 pub const TRIALS: usize = 1_000_000;
 const TRIALS_MAX: usize = 20_000_000;
 

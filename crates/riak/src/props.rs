@@ -2,7 +2,7 @@
 //! properties that clients set, and creates those that clients read, and the error messages.
 //!
 //! Both APIs and `cartwheel admin` use it. Properties that the core knows have their own fields in
-//! [`Props`](cartwheel_core::membership::Props). Other properties, which have a meaning only for Riak or for an application,
+//! [`Props`]. Other properties, which have a meaning only for Riak or for an application,
 //! are stored as JSON text and returned unchanged.
 //!
 //! Some properties name Erlang functions (hooks, another hash function, another way to find links), which Cartwheel cannot run.

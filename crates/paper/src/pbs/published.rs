@@ -102,9 +102,20 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
             Experiment::run(model, trials, &step, Lab { seed: lab.draws(&[index]).bits(), ..lab });
         if let Some((set, [read, write, visible])) = table {
             let [of_read, of_write, of_time] = tolerances(set, r, w);
-            latencies.push(latency(experiment.row("read", 2, Trials::read_p999_ms), read, of_read));
-            latencies.push(latency(experiment.row("write", 2, Trials::write_p999_ms), write, of_write));
-            visibility.extend(experiment.visibility(printed(visible).0, of_time));
+            let [read_error, write_error, time_error] = experiment.core.p999_errors_ms();
+            latencies.push(latency(
+                experiment.row("read", 2, Trials::read_p999_ms),
+                read,
+                of_read,
+                read_error,
+            ));
+            latencies.push(latency(
+                experiment.row("write", 2, Trials::write_p999_ms),
+                write,
+                of_write,
+                write_error,
+            ));
+            visibility.extend(experiment.visibility(printed(visible).0, of_time, time_error));
         }
         if (r, w) == (1, 1) {
             let points =
@@ -121,7 +132,7 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
         *rows = rows.drain(..).map(|row| row.explained(trials < super::TRIALS, why)).collect();
     }
     let rounding =
-        "A tolerance is three standard errors of a million trials, plus half of the last printed digit.";
+        "The tolerances are fixed shares for a million trials, plus half of the last printed digit.";
     Ok(Comparison {
         name: "pbs",
         source: format!("{SOURCE}, table 4 and section 5"),
@@ -144,9 +155,16 @@ pub fn compare_all(trials: usize, lab: Lab<'_>) -> Result<Comparison, String> {
     })
 }
 
-fn latency(row: Row, published: &str, tolerance: f64) -> Row {
+fn latency(row: Row, published: &str, tolerance: f64, error: f64) -> Row {
     let (published, rounding) = printed(published);
-    row.published(Some(published)).within(published * tolerance + rounding)
+    let difference = (row.ours - published).abs() - rounding;
+    by_chance(row.published(Some(published)).within(published * tolerance + rounding), difference, error)
+}
+
+/// Both numbers are estimates, so their difference has a larger standard error than ours has.
+fn by_chance(row: Row, difference: f64, error: f64) -> Row {
+    let why = "few trials lie beyond this percentile, and the difference is within three standard errors";
+    row.explained(difference.abs() <= 3.0 * std::f64::consts::SQRT_2 * error, why)
 }
 
 fn probability(row: Row, published: &str) -> Row {
@@ -166,13 +184,17 @@ fn probability(row: Row, published: &str) -> Row {
 
 impl Experiment {
     /// The printed time must be one that the authors' estimator gives in 99 of 100 cases. The true quantile was not published.
-    fn visibility(&self, published: f64, tolerance: f64) -> [Row; 2] {
+    fn visibility(&self, published: f64, tolerance: f64, error: f64) -> [Row; 2] {
         let [low, high] =
             [0.005, 0.995].map(|share| self.core.first_crossing_ms(self.model.latencies.grid_ms(), share));
         let estimated = self.first_crossing().published(Some(published));
         let (median, exact) =
             (estimated.ours, self.row("t, true quantile", 2, |trials| trials.visible_ms(0.999)));
-        let margin = exact.check.unwrap_or(0.0) * tolerance;
-        [estimated.with_tolerance([median - high, median - low]), exact.within(margin)]
+        let check = exact.check.unwrap_or(0.0);
+        let difference = exact.ours - check;
+        [
+            estimated.with_tolerance([median - high, median - low]),
+            by_chance(exact.within(check * tolerance), difference, error),
+        ]
     }
 }

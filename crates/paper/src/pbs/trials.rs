@@ -122,6 +122,15 @@ impl Trials {
         quantile_ms(&self.read_ns, 0.999)
     }
 
+    /// Returns the standard errors of the 99.9th percentiles: of reads, of writes, and of the time until reads are consistent.
+    pub fn p999_errors_ms(&self) -> [f64; 3] {
+        [&self.read_ns, &self.write_ns, &self.visible_ns].map(|sorted| {
+            // The share of the trials below the true percentile has a binomial distribution.
+            let error = (0.999 * 0.001 / sorted.len() as f64).sqrt().min(0.0003);
+            (quantile_ms(sorted, 0.999 + 3.0 * error) - quantile_ms(sorted, 0.999 - 3.0 * error)) / 6.0
+        })
+    }
+
     /// Returns the time after which this share of the reads is consistent.
     pub fn visible_ms(&self, share: f64) -> f64 {
         quantile_ms(&self.visible_ns, share)
@@ -172,5 +181,15 @@ mod tests {
                 assert_eq!(by_core, by_formula(model, &mut network.delays), "{model:?}");
             }
         }
+    }
+
+    #[test]
+    fn the_error_of_a_percentile_is_that_of_its_distribution() {
+        // With an exponential tail, it is the mean over the root of the number of trials beyond the percentile.
+        let exponential = |rank| (-1e8 * libm::log(1.0 - f64::from(rank) / 1e6)) as u64;
+        let sorted: Vec<u64> = (0..1_000_000).map(exponential).collect();
+        let trials = Trials { write_ns: sorted.clone(), read_ns: vec![5; 1000], visible_ns: sorted };
+        let [read, write, _] = trials.p999_errors_ms();
+        assert!(read == 0.0 && (write - 100.0 / 1000f64.sqrt()).abs() < 0.05, "{read}, {write}");
     }
 }
