@@ -100,7 +100,7 @@ pub(crate) struct Step {
     pub text: String,
     /// The counts after the step, if the step updated a record.
     pub held: Option<StoredCounts>,
-    /// Those of the message apply too.
+    /// A step has these fields in addition to the fields of its message.
     pub fields: Fields,
 }
 
