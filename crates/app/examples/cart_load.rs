@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+// The built-in carts run with this allocator too.
+use cartwheel_allocator as _;
 use cartwheel_app::App;
 
 fn main() {

@@ -3,6 +3,7 @@
 //! The application sends a `Greeting`. Then it gets one line at a time, and answers each with a list of `Step`s, until a line has
 //! the result of the campaign. Bytes travel as the text of Latin-1.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Stdin, Stdout, Write};
 use std::sync::{Mutex, MutexGuard};
 
@@ -12,6 +13,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Failure, Settings, Summary, fuzz};
 use crate::program::{Action, Definition, Ending, Event, Program, Reply, Request, Subject, Task};
+
+/// The client reads none of these headers, and each of them would cost it time.
+const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
 
 #[derive(Deserialize)]
 struct Greeting {
@@ -35,7 +39,7 @@ enum Line<'a> {
         now_ns: u64,
         ticket: Ticket,
         status: u16,
-        headers: Vec<(&'a str, String)>,
+        headers: BTreeMap<&'a str, String>,
         body: String,
     },
     /// The outcome is `done`, `refused`, `broken` or `timed_out`.
@@ -145,11 +149,8 @@ impl Program for &Process {
         let (ticket, outcome) = match event {
             Event::Begin(task) => return self.exchange(&Line::Begin { now_ns, task }),
             Event::Reply(ticket, Reply::Http(response)) => {
-                let headers = response
-                    .headers()
-                    .iter()
-                    .map(|(name, value)| (name.as_str(), text(value.as_bytes())))
-                    .collect();
+                let read = response.headers().iter().filter(|(name, _)| !UNREAD.contains(&name.as_str()));
+                let headers = read.map(|(name, value)| (name.as_str(), text(value.as_bytes()))).collect();
                 let (status, body) = (response.status().as_u16(), text(response.body()));
                 return self.exchange(&Line::Response { now_ns, ticket, status, headers, body });
             }
@@ -185,7 +186,10 @@ fn action(step: Step) -> Result<Action, String> {
 }
 
 fn text(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| char::from(*byte)).collect()
+    match std::str::from_utf8(bytes) {
+        Ok(text) if text.is_ascii() => text.to_owned(),
+        _ => bytes.iter().map(|byte| char::from(*byte)).collect(),
+    }
 }
 
 fn bytes(text: &str) -> Bytes {

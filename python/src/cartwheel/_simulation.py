@@ -22,7 +22,8 @@ Line = dict[str, Any]
 _END: Line = {"kind": "end"}
 _PACKAGE = os.path.dirname(__file__)
 _NS_MAX = 2**62
-_encode = json.JSONEncoder(separators=(",", ":")).encode
+_encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
+_decode = json.JSONDecoder().raw_decode
 
 
 class _RunEnded(BaseException):
@@ -56,7 +57,7 @@ class Session:
         try:
             self._output.write(_encode(steps).encode() + b"\n")
             self._output.flush()
-            line: Line = json.loads(self._input.readline().decode())
+            line: Line = _decode(self._input.readline().decode())[0]
         except (OSError, ValueError):
             line = _END
         target = (self._run and self._run.inbox_for(line)) or self._inbox

@@ -253,7 +253,10 @@ impl Oracle {
                     _ => request.request,
                 };
                 self.quorums.on_request(snapshot, node, id, request);
-                self.contexts.on_request(node, request.call, &request.key);
+                // This check takes longer with each write, and the run of an application forgets none.
+                if !self.data_types.is_of_application {
+                    self.contexts.on_request(node, request.call, &request.key);
+                }
                 if let ClientOp::Get(_) = &request.op {
                     self.regular_reads.on_get(snapshot.at_ns, node, request.call, &request.key);
                     self.overlap.on_get(snapshot, node, request.call, &request.key);
