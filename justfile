@@ -49,6 +49,12 @@ bench-applications:
     cargo build --release -p cartwheel-app --example cart_load
     python bench/applications.py target/release/examples/cart_load
 
+# Measure how soon the explorer shows a changed run, and how long a large page takes to draw (docs/design/causes.md).
+bench-page:
+    cargo build --release
+    npm install --silent --no-package-lock --prefix ci
+    node ci/pages/bench.mjs
+
 # Run everything that CI runs for each change.
 ci:
     .ci/run

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs the commands of README.md, docs/ and examples/README.md as a reader types them: page by page, each in a directory and with a
-# cluster of its own. If the comment beside a command begins with JSON or an HTTP status, the output must contain it.
+# cluster of its own. If the comment beside a command begins with JSON or an HTTP status, the output must contain it. If it
+# begins with `fails`, the exit status must be 1.
 #
 #   ci/docs.sh [PAGE...]
 #
@@ -17,16 +18,16 @@ fi
 [ -z "${DOCS_NETWORK-}" ] || ip link set lo up
 
 # These commands are not run, because
-# - other steps of CI run the tests, the scripts in ci/, and what `just` calls;
+# - other steps of CI run the build, the tests, the scripts in ci/, and what `just` calls;
 # - handoff_storm takes half a minute, and replaces a figure of the docs;
 # - `paper all` takes minutes, and is part of `just ci-full`;
 # - `riak` is another product.
-skipped='^ *(cargo test|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
+skipped='^ *(cargo test|cargo build --release$|export PATH=|just|RUST_LOG=\S+ just|ci/|cargo .* handoff_storm|cartwheel paper all|riak)\b'
 
 # These parts are replaced: directories of the machine, long runs, downloads, and hosts that do not exist.
 replaced='
 s#/(tmp|etc|usr/local)/#$here/\1/#g
-s/--seeds (0\.\.)?[0-9]+/--seeds 1/
+/# fails/! s/--seeds (0\.\.)?[0-9]+/--seeds 1/
 s/--duration 1m//
 s/cartwheel paper pbs/& --trials 10000/
 s/cartwheel real/& --duration 3s/
@@ -45,6 +46,10 @@ export PATH=$target/release:$PATH
 unset "${!CARTWHEEL_@}"
 
 cartwheel() {
+  if [ "$1" = explore ]; then # It runs until Ctrl-C, and must have printed its address by then.
+    { timeout --preserve-status --signal INT 5 cartwheel "$@"; echo "status $?"; } | grep -cE '^open .*http|^status 0' | grep -qx 2
+    return
+  fi
   if [ "$1" != dev ] || [ "${2-}" = add ]; then
     timeout 60 cartwheel "$@"
     return
@@ -73,7 +78,7 @@ curl() { command curl --silent --show-error --fail-with-body --max-time 30 "$@";
 run() { # run COMMAND
   local status=0 wanted=0 text
   # A planted bug makes the result of a scenario red.
-  [[ $1 != *"sim run"*--flaw* ]] || wanted=1
+  [[ $1 != *"sim run"*--flaw* && $1 != *"# fails"* ]] || wanted=1
   text=$(sed -nE 's/.*# (\{.*\}).*/\1/p; s/.*# ([0-9]{3}):.*/HTTP\/1.1 \1/p' <<<"$1")
   eval "$1" >"$work/output" 2>&1 </dev/null || status=$?
   if [ "$status" != "$wanted" ] || [[ $(<"$work/output") != *"$text"* ]]; then
@@ -108,6 +113,7 @@ page() { # page FILE: needs a shell of its own, which ends with the page
   while IFS= read -r line; do
     [[ $line != *'```sh' ]] || { cd "$here"; continue; }
     command+=$line
+    [[ $command != *'<<EOF'* || $line == EOF ]] || { command+=$'\n'; continue; }
     [[ $line != *\\ ]] || { command+=$'\n'; continue; }
     run "$command"
     command=

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::membership::Props;
+use cartwheel_sim::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::report::{Judgement, Ruling};
 use cartwheel_sim::{BUILD, Scenario, application};
 use serde::{Deserialize, Serialize};
@@ -24,6 +25,8 @@ use crate::story::Story;
 
 /// This variable names a shrunk file or a seed, which then replaces the seeds of a test.
 const REPLAY: &str = "CARTWHEEL_REPLAY";
+
+const WHY_TIME_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, Deserialize)]
 pub struct Settings {
@@ -129,7 +132,7 @@ fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Prop
 
 impl Campaign<'_> {
     fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
-        self.progress.of_seed(seed, || run(self.subject, &self.types, scenario, seed, story))
+        self.progress.of_seed(seed, || run(self.subject, &self.types, scenario, seed, story, None))
     }
 
     /// Runs a seed twice, and fails if the runs differ.
@@ -267,14 +270,36 @@ impl Campaign<'_> {
             .map(|file| format!("\nreplay        {}", self.command(&file.display().to_string())))
             .unwrap_or_default();
         let story = format!(
-            "{}\n\n{head} This run has {size}:\n\n{}\n\n{}\n\ntrace digest  {}{replay}",
+            "{}\n\n{head} This run has {size}:\n\n{}\n\n{}\n\n{}\n\ntrace digest  {}{replay}",
             cause(outcome),
             story.text(run),
+            self.why(outcome),
             whose_fault(outcome),
             report.trace_digest
         );
         let (file, trace_digest) = (file.map(Path::to_owned), Some(report.trace_digest.clone()));
         Box::new(Failure { story, seed: Some(report.seed), visits, file, trace_digest })
+    }
+
+    fn why(&self, outcome: &Outcome) -> Cause {
+        let (scenario, report, kind) = (&outcome.spelled_out, &outcome.report, Kind::of(outcome));
+        let mut cause = Cause::default();
+        if let Some(Kind::Store(symptom)) = kind {
+            cause = Cause::of_run(report, symptom, |on_recording| {
+                run(self.subject, &self.types, scenario, report.seed, Story::default(), Some(on_recording));
+            });
+        } else if let Some((who, mistake)) = &outcome.mistake {
+            cause.say(format!("{who} fails at {}", mistake.place));
+            outcome.story.explain(who, &mut cause);
+        }
+        // An application can be slow, and may have been shrunk for too short a time.
+        let end = Instant::now() + WHY_TIME_MAX;
+        let effort =
+            Effort { seeds: None, threads: self.settings.threads, may_continue: &|| Instant::now() < end };
+        let fails = |scenario: &Scenario, seed| Kind::of(&self.run(scenario, seed, Story::default())) == kind;
+        Suspects { scenario, events: report.events, fails: &fails, loses_write: false, effort: &effort }
+            .ask(&mut cause);
+        cause
     }
 
     fn command(&self, replay: &str) -> String {

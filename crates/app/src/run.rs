@@ -6,6 +6,7 @@ use cartwheel_core::coverage::Indexer;
 use cartwheel_core::membership::{PlanError, Props, TypeError};
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
+use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{Observers, Report, Scenario};
 
 use crate::gateway::Gateway;
@@ -65,6 +66,7 @@ pub fn run(
     scenario: &Scenario,
     seed: u64,
     story: Story,
+    on_recording: Option<&mut dyn FnMut(Recording)>,
 ) -> Outcome {
     let definition = subject.definition();
     let mut run = Run {
@@ -81,7 +83,9 @@ pub fn run(
         mistake: None,
         tallies: BTreeMap::new(),
     };
-    let (report, spelled_out) = application::run(scenario, seed, &mut run, Observers::default());
+    let mut observers = Observers::default();
+    observers.on_recording = on_recording.map(|it| it as _);
+    let (report, spelled_out) = application::run(scenario, seed, &mut run, observers);
     let Run { mistake, tallies, story, .. } = run;
     Outcome { report, spelled_out, mistake, tallies, story }
 }

@@ -1,5 +1,7 @@
 //! Tells what the visits of a run have asked and got, with their values.
 
+mod accesses;
+
 use std::collections::BTreeMap;
 
 use cartwheel_core::coverage::{CoverageError, Entry, Query};
@@ -11,8 +13,10 @@ use cartwheel_riak::content::Content;
 use cartwheel_riak::serve::shown_to_client;
 use cartwheel_sim::Scenario;
 use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
+use cartwheel_sim::cause::Cause;
 use cartwheel_sim::trace::{data_type_in_words, fault_in_words};
 
+use self::accesses::{Access, Found};
 use crate::program::Task;
 
 /// A longer story loses its middle.
@@ -28,6 +32,9 @@ pub struct Story {
     open: BTreeMap<Ticket, (usize, bool)>,
     /// The present visit of each client.
     labels: BTreeMap<usize, String>,
+    accesses: Vec<Access>,
+    /// The place of each running request among the accesses.
+    open_accesses: BTreeMap<Ticket, usize>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +82,19 @@ impl Story {
             }
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
         };
+        let (change, context) = match op {
+            ClientOp::Get(_) => (None, None),
+            ClientOp::Put { value, context, .. } => {
+                (Some(format!("wrote {}", value_in_words(value))), Some(context.clone()))
+            }
+            ClientOp::Update { op, .. } => {
+                (Some(format!("changed it by {}", operation_in_words(op, None))), None)
+            }
+        };
+        let (who, change) =
+            (self.labels.get(&place.1).cloned().unwrap_or_default(), change.map(|it| one_line(&it)));
+        self.open_accesses.insert(place.0, self.accesses.len());
+        self.accesses.push(Access { who, at_ns, key: key.clone(), change, context, result: None });
         self.begin_request(at_ns, place, &(text + &options_in_words(op)), (Some(id), Some(op.clone())));
     }
 
@@ -103,6 +123,9 @@ impl Story {
     }
 
     pub fn end_execution(&mut self, ticket: Ticket, result: &Result<Answer, AttemptFailure>) {
+        if let (Some(index), Ok(answer)) = (self.open_accesses.remove(&ticket), result) {
+            self.accesses[index].result = Some(Found::new(answer, one_line(&answer_in_words(answer))));
+        }
         let is_read = self.open.get(&ticket).is_some_and(|(_, is_read)| *is_read);
         self.end_request(ticket, || match result {
             Ok(answer) if is_read => answer_in_words(answer),
@@ -146,6 +169,11 @@ impl Story {
             lines.splice(LINES_MAX / 2..LINES_MAX / 2 + left_out, [format!("  ({left_out} more lines)")]);
         }
         lines.join("\n")
+    }
+
+    /// Adds the reads and writes that have led to the mistake of the visit `who`.
+    pub fn explain(&self, who: &str, cause: &mut Cause) {
+        accesses::explain(&self.accesses, who, cause);
     }
 
     /// Describes the first request in which two runs differ.

@@ -20,9 +20,10 @@ use self::findings::{Failure, Findings, StopReason};
 use crate::files;
 use crate::output::{CommandResult, print_line, print_progress, progress_bar, shell_path};
 use crate::scenario;
-use crate::shrink::{self, ShrunkFile, shrink_within};
+use crate::shrink::{self, shrink_within};
 use crate::sim::{flaws, swarm_scenario};
 use crate::watch::{self, OrderedLines, Watch};
+use crate::why::{self, WhyArgs};
 
 #[derive(clap::Args)]
 #[command(
@@ -65,6 +66,8 @@ pub struct Args {
     /// The maximum time for shrinking; 0s turns it off.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     shrink: Duration,
+    #[command(flatten)]
+    why: WhyArgs,
     /// Write a JUnit report with a test case for each seed that fails, and one for the whole campaign.
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
@@ -75,6 +78,9 @@ pub struct Args {
     /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
+    /// Also name the counters that stayed at 0 in all runs.
+    #[arg(long)]
+    details: bool,
     /// Print the findings as JSON.
     #[arg(long)]
     json: bool,
@@ -134,6 +140,7 @@ fn collect_findings<'a>(
         replay: replay_command(args, campaign.mutants.contains_key(&report.seed), report.seed),
         mutant: campaign.mutants.get(&report.seed).map(Scenario::to_file),
         shrunk: None,
+        why: None,
     });
     let stopped_by = if campaign.seeds == seeds_planned {
         None
@@ -173,12 +180,12 @@ fn write_files(
     }
     // A CI system may kill this process while it shrinks. The report is therefore written before, and once more with the shrunk scenario. A
     // pipe gets only the final report.
-    let will_shrink = !findings.failures.is_empty() && !args.shrink.is_zero() && watch::signal().is_none();
-    if !will_shrink || args.junit.as_deref().is_some_and(files::is_replaceable) {
+    let will_explain = !findings.failures.is_empty() && watch::signal().is_none();
+    if !will_explain || args.junit.as_deref().is_some_and(files::is_replaceable) {
         write_junit(findings)?;
     }
-    if let Some(failure) = findings.failures.first_mut().filter(|_| will_shrink) {
-        failure.shrunk = shrink_failure(args, scenario, findings.campaign, failure.report)?;
+    if let Some(failure) = findings.failures.first_mut().filter(|_| will_explain) {
+        shrink_and_explain(args, scenario, findings.campaign, failure)?;
         write_junit(findings)?;
     }
     Ok(())
@@ -196,25 +203,30 @@ fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
     Ok(())
 }
 
-/// Shrinks the scenario of a failure, and writes the result to a file. It returns `None` if the run fails only because
-/// an expected event did not happen: such a failure cannot be shrunk.
-fn shrink_failure(
+/// The cause is that of the shrunk run, if there is one. A run that only misses an expected event has neither.
+fn shrink_and_explain(
     args: &Args,
     scenario: Option<&Scenario>,
     campaign: &Campaign,
-    report: &Report,
-) -> Result<Option<ShrunkFile>, String> {
+    failure: &mut Failure<'_>,
+) -> Result<(), String> {
+    let report = failure.report;
     let failing = match campaign.mutants.get(&report.seed) {
         Some(mutant) => Scenario { flaw: args.flaw, ..mutant.clone() },
         None => scenario_of_seed(args, scenario, report.seed),
     };
-    let Some(result) = shrink_within(&failing, report.seed, args.shrink) else { return Ok(None) };
-    let path = args.failures.join(format!("{}.toml", files::name_of_run(&report.scenario, report.seed)));
-    let file = shrink::write(&result, report.seed, args.flaw, &path)?;
-    if !args.prints_data() {
-        shrink::print_summary(&result, &file);
+    let small = (!args.shrink.is_zero()).then(|| shrink_within(&failing, report.seed, args.shrink)).flatten();
+    if let Some(result) = &small {
+        let path = args.failures.join(format!("{}.toml", files::name_of_run(&report.scenario, report.seed)));
+        let file = failure.shrunk.insert(shrink::write(result, report.seed, args.flaw, &path)?);
+        if !args.prints_data() {
+            shrink::print_summary(result, file);
+        }
     }
-    Ok(Some(file))
+    let (scenario, report) = small.as_ref().map_or((&failing, report), |it| (&it.scenario, &it.report));
+    failure.why = args.why.explain(scenario, report);
+    failure.why.iter().filter(|_| !args.prints_data()).for_each(|cause| print_line(&why::text(cause)));
+    Ok(())
 }
 
 fn scenario_of_seed(args: &Args, scenario: Option<&Scenario>, seed: u64) -> Scenario {
@@ -316,6 +328,11 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         None => "the swarm".into(),
     };
     let campaign = findings.campaign;
+    for Failure { report, cause, replay, .. } in &findings.failures {
+        print_line(&format!("seed {} fails: {}", report.seed, findings::unmet_expectations(report)));
+        print_line(&format!("  {cause}."));
+        print_line(&format!("  replay: {replay}"));
+    }
     let (seeds, hours) = (findings.seeds(), findings.simulated_hours());
     print_line(&format!(
         "ran           {seeds} of {name}: {hours:.2} simulated hours, {} events, {} acknowledged writes",
@@ -332,13 +349,13 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         print_line(&format!("missed        in {seeds} of {} seeds, {sentence}", campaign.seeds));
     }
     let unreached: Vec<String> = campaign.never_happened().map(Counter::name).collect();
-    if !unreached.is_empty() {
-        print_line(&format!("never         {}", unreached.join(", ")));
-    }
-    for Failure { report, cause, replay, .. } in &findings.failures {
-        print_line(&format!("seed {} fails: {}", report.seed, findings::unmet_expectations(report)));
-        print_line(&format!("  {cause}."));
-        print_line(&format!("  replay: {replay}"));
+    match unreached.len() {
+        0 => {}
+        _ if args.details => print_line(&format!("never         {}", unreached.join(", "))),
+        count => print_line(&format!(
+            "never         {count} of {} counters stayed at 0; --details names them",
+            Counter::ALL.len()
+        )),
     }
     let result = match findings.failures.len() {
         0 if findings.stopped_by == Some(StopReason::Signal) && campaign.seeds > 0 => {

@@ -7,6 +7,7 @@ mod cluster;
 mod config;
 mod data_file;
 mod dev;
+mod explore;
 mod files;
 mod flight;
 mod fuzz;
@@ -29,6 +30,7 @@ mod sweep;
 mod table;
 mod usage;
 mod watch;
+mod why;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -88,6 +90,8 @@ enum Command {
     /// Run one simulated scenario with a seed, for example to reproduce a failure.
     #[command(subcommand)]
     Sim(sim::Command),
+    /// Open a simulated run in the browser: see why it failed, and what would have happened with other faults.
+    Explore(explore::Args),
     /// Run scenarios on real nodes, with killed processes, network partitions and full disks.
     ///
     /// Each node is a process of this binary with its own disk. The clients and the checker are those of the simulator.
@@ -139,6 +143,7 @@ fn main() -> ExitCode {
         Command::Restore(args) => restore::run(&args),
         Command::ReadBack(args) => read_back::run(&args),
         Command::Sim(command) => sim::run(command),
+        Command::Explore(args) => explore::run(args),
         Command::Real(args) => real::run(&args),
         Command::Replay(args) => replay::run(&args),
         Command::Fuzz(args) => fuzz::run(&args),

@@ -12,6 +12,7 @@ use serde::Serialize;
 
 use crate::output::{CommandResult, counted, print_line, print_progress, progress_bar, shell_path};
 use crate::sim::{self, flaws};
+use crate::why::{self, WhyArgs};
 use crate::{files, scenario, watch};
 
 #[derive(clap::Args)]
@@ -38,6 +39,8 @@ pub struct Args {
     /// The maximum time for shrinking. The smallest scenario found by then is written.
     #[arg(long, default_value = "1m", value_parser = humantime::parse_duration)]
     budget: Duration,
+    #[command(flatten)]
+    why: WhyArgs,
 }
 
 pub fn run(args: &Args) -> CommandResult {
@@ -50,6 +53,7 @@ pub fn run(args: &Args) -> CommandResult {
         return Ok(ExitCode::FAILURE);
     };
     print_summary(&result, &write(&result, seed, args.flaw, &args.output)?);
+    args.why.explain(&result.scenario, &result.report).inspect(|cause| print_line(&why::text(cause)));
     Ok(ExitCode::SUCCESS)
 }
 
@@ -104,7 +108,7 @@ pub fn write(
 }
 
 pub fn print_summary(result: &ShrinkResult, file: &ShrunkFile) {
-    let ShrinkResult { scenario, report, symptom, runs } = result;
+    let ShrinkResult { scenario, runs, .. } = result;
     print_line(&format!(
         "shrunk        to {}, {}, {}, {} of simulated load; {runs} runs",
         counted(scenario.cluster.nodes as usize, "node"),
@@ -112,10 +116,6 @@ pub fn print_summary(result: &ShrinkResult, file: &ShrunkFile) {
         counted(scenario.visit.len(), "visit"),
         scenario.duration
     ));
-    print_line(&format!("  {}.", symptom.cause(report)));
-    print_line(&format!(
-        "  written to {}; to look at the run, add --report run.html to this command:",
-        file.file
-    ));
     print_line(&format!("  replay: {}", file.replay));
+    print_line(&format!("  explore: {}", file.replay.replacen("sim run", "explore", 1)));
 }

@@ -6,14 +6,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::cause::Sentence;
 use cartwheel_sim::report::page;
 use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{Observers, OperationRow, Report, Scenario, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-use crate::output::{CommandResult, print_progress, print_report, print_success, progress_bar};
+use crate::output::{CommandResult, print_line, print_progress, print_success, progress_bar, to_json};
 use crate::record::{Trace, TraceArgs, write_file};
 use crate::table::Table;
+use crate::why::{self, WhyArgs};
 use crate::{operations, scenario};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -61,10 +63,15 @@ pub struct OutputArgs {
     /// Print the report as JSON.
     #[arg(long)]
     json: bool,
+    /// Also print all measurements, oracles, expectations and examples of violations.
+    #[arg(long)]
+    details: bool,
+    #[command(flatten)]
+    why: WhyArgs,
     /// Plant a bug in every node, to check that the simulator finds it. Real systems of this family had these bugs.
     #[arg(long, value_parser = flaws())]
     flaw: Option<Flaw>,
-    /// Write an HTML report with all messages between nodes, the requests of the clients, and explanations of the verdicts.
+    /// Write the run as one HTML page, with all its messages. The page of a failure opens at its cause.
     #[arg(long, value_name = "FILE.html")]
     report: Option<PathBuf>,
     /// Write a table with a row for each operation of a client to this file, .parquet or .csv. An existing file is replaced.
@@ -101,10 +108,32 @@ pub fn swarm_scenario(seed: u64, data_types: bool) -> Scenario {
     if data_types { swarm::data_types(seed) } else { swarm::scenario(seed) }
 }
 
+#[derive(serde::Serialize)]
+struct Explained<'a> {
+    #[serde(flatten)]
+    report: &'a Report,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    why: Option<&'a [Sentence]>,
+}
+
 fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandResult {
     let scenario = Scenario { flaw: output.flaw, ..scenario };
-    let report = with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
-    print_report(&report, output.json);
+    let (report, recording) =
+        with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
+    let explain = || output.why.explain(&scenario, &report);
+    let cause = if output.json {
+        let cause = (output.why.why_seeds.is_some() || output.report.is_some()).then(explain).flatten();
+        print_line(&to_json(&Explained { report: &report, why: cause.as_ref().map(|it| &it.sentences[..]) }));
+        cause
+    } else {
+        print_line(&if output.details { report.to_string() } else { report.brief().to_string() });
+        explain()
+    };
+    if let Some(path) = &output.report {
+        write_file(path, |out| page::write_with_cause(&scenario, &report, cause.as_ref(), &recording, out))?;
+        print_progress(&format!("report        {}", path.display()));
+    }
+    cause.iter().filter(|_| !output.json).for_each(|cause| print_line(&why::text(cause)));
     Ok(ExitCode::from(u8::from(!report.expectations_hold)))
 }
 
@@ -114,7 +143,7 @@ fn run_and_write(
     seed: u64,
     output: &OutputArgs,
     now_ns: &AtomicU64,
-) -> Result<Report, String> {
+) -> Result<(Report, Recording), String> {
     let trace = output.trace.requested()?;
     let mut table =
         output.operations.as_deref().map(|path| operations::create(path, scenario, seed)).transpose()?;
@@ -145,15 +174,11 @@ fn run_and_write(
         table.finish(true)?;
         print_progress(&format!("operations    {rows} rows in {}", path.display()));
     }
-    if let Some(path) = &output.report {
-        write_file(path, |out| page::write(scenario, &report, &last_part, out))?;
-        print_progress(&format!("report        {}", path.display()));
-    }
-    Ok(report)
+    Ok((report, last_part))
 }
 
 /// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
-fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let running = scope.spawn(|| run(&now_ns));

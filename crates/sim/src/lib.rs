@@ -23,6 +23,8 @@ pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
 pub use simulator::{NodeEvent, Observers};
 pub use simulator::{nemesis, streams, workload};
 pub use simulator::{replay, run, run_and_spell_out, run_heard, run_observed, run_recorded, run_watched};
+#[doc(hidden)]
+pub use views::cause;
 pub use views::operations::{OperationRow, Staleness};
 pub use views::report::Report;
 pub use views::timeline::TimelineEntry;

@@ -53,6 +53,7 @@ use cartwheel_core::{Answer, ClientError, ClientRequest, Event as CoreEvent, Inp
 use self::application::{AppInput, Host};
 use self::calls::Call;
 use self::checkpoints::Checkpoints;
+pub(crate) use self::clock::since_epoch;
 use self::copy_processes::{CopyEvent, CopyProcesses};
 use self::event_seeds::EventSeeds;
 use self::fault_log::{FaultLog, Origin};
@@ -585,6 +586,7 @@ impl<'a> Simulator<'a> {
         match event {
             CoreEvent::RingChanged { .. } => {
                 self.update_ring(node);
+                self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
                 self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
             }
             CoreEvent::Suspected { node: suspect } => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cartwheel_sim::Report;
+use cartwheel_sim::cause::Cause;
 use cartwheel_sim::fuzz::Campaign;
 use cartwheel_sim::shrink::Symptom;
 use serde::Serialize;
@@ -36,6 +37,9 @@ pub struct Failure<'a> {
     pub mutant: Option<String>,
     /// A smaller scenario that fails in the same way. Only the first failure is shrunk.
     pub shrunk: Option<ShrunkFile>,
+    /// Only the first failure has this. It is about the shrunk run, if there is one.
+    #[serde(serialize_with = "sentences")]
+    pub why: Option<Cause>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -121,8 +125,12 @@ impl Failure<'_> {
         if let Some(ShrunkFile { file, replay, .. }) = &self.shrunk {
             summary += &format!("\nsmaller scenario that fails in the same way: {file}\nreplay: {replay}");
         }
-        summary
+        summary + &self.why.as_ref().map(|cause| format!("\n{cause}")).unwrap_or_default()
     }
+}
+
+fn sentences<S: serde::Serializer>(cause: &Option<Cause>, to: S) -> Result<S::Ok, S::Error> {
+    cause.as_ref().map(|cause| &cause.sentences).serialize(to)
 }
 
 pub fn cause(report: &Report) -> String {

@@ -65,7 +65,7 @@ pub fn run<'a>(
     application: &'a mut dyn Application,
     observers: Observers<'a>,
 ) -> (Report, Scenario) {
-    let mut simulator = Simulator { observers, ..Simulator::new(scenario, seed) };
+    let mut simulator = Simulator::observed(scenario, seed, observers);
     simulator.clients.serve_application();
     simulator.oracle.data_types.is_of_application = true;
     let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());
@@ -85,6 +85,7 @@ pub fn run<'a>(
         has_converged: false,
     }));
     let mut simulator = simulator.run();
+    simulator.pass_last_part_on();
     let mut fault = [&scenario.fault[..], &simulator.nemesis_faults].concat();
     fault.sort_by_key(Fault::at);
     let app_visit = std::mem::take(&mut simulator.host().visits);

@@ -34,17 +34,25 @@ impl Observers<'_> {
 
 /// Runs `scenario` like [`run`](super::run), and calls the observers.
 pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
-    let is_recorded = observers.on_recording.is_some();
-    let simulator = Simulator { observers, ..Simulator::new(scenario, seed) };
-    let mut simulator = if is_recorded { simulator.recorded() } else { simulator }.run();
-    let recording = simulator.finish_recording();
-    if let Some(on_recording) = &mut simulator.observers.on_recording {
-        on_recording(recording);
-    }
+    let mut simulator = Simulator::observed(scenario, seed, observers).run();
+    simulator.pass_last_part_on();
     simulator.report()
 }
 
-impl Simulator<'_> {
+impl<'a> Simulator<'a> {
+    pub(super) fn observed(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
+        let is_recorded = observers.on_recording.is_some();
+        let simulator = Self { observers, ..Self::new(scenario, seed) };
+        if is_recorded { simulator.recorded() } else { simulator }
+    }
+
+    pub(super) fn pass_last_part_on(&mut self) {
+        let recording = self.finish_recording();
+        if let Some(on_recording) = &mut self.observers.on_recording {
+            on_recording(recording);
+        }
+    }
+
     /// Call this before the first event of a moment, so that no part ends within one.
     pub(super) fn pass_recording_on(&mut self) {
         if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)

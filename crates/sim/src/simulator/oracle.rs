@@ -46,7 +46,6 @@ use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
@@ -81,7 +80,6 @@ use self::version_drops::VersionDrops;
 use crate::scenario::{Promise, Scenario};
 use crate::simulator::disk::Loss;
 use crate::simulator::lookup::Lookup;
-use crate::simulator::workload::Truth;
 use crate::views::words::{join, seconds};
 
 const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
@@ -279,7 +277,7 @@ impl Oracle {
                     | ForwardMessage::Offer { request, value, .. },
                 ) = message
                 {
-                    self.overlap.on_put(snapshot, node, own_request(snapshot.truth, *request, value));
+                    self.overlap.on_put(snapshot, node, snapshot.truth.own_request_of(*request, value));
                 }
             }
             Input::Storage(StorageCompletion::Read { ticket, result }) => {
@@ -332,7 +330,7 @@ impl Oracle {
             } => {
                 let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
-                let request = own_request(snapshot.truth, *request, value);
+                let request = snapshot.truth.own_request_of(*request, value);
                 self.once_per_request.on_forward(node, *to, request);
                 let put = PendingPut { at_ns: snapshot.at_ns, request, key: key.clone(), needs };
                 self.quorums.on_forward(node, *op, put);
@@ -459,10 +457,6 @@ impl Oracle {
         self.ring_converge.check_node(snapshot, name(node), &mut self.findings);
         true
     }
-}
-
-fn own_request(truth: &Truth, sent: RequestId, content: &WriteContent) -> RequestId {
-    if let WriteContent::Value(value) = content { truth.own_request(sent, value) } else { sent }
 }
 
 /// A superseded write may return if its client has repeated it and it was done twice, if its dot was pruned,

@@ -394,7 +394,9 @@ impl Simulator<'_> {
             self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
             self.note_stored_state(node, key, &change.siblings);
         }
-        self.record(|recorder, snapshot| recorder.record_update(snapshot, node, key, update, &result));
+        self.record(|recorder, snapshot| {
+            recorder.record_update(snapshot, node, (key, &before), update, &result)
+        });
         self.begin_sync(node);
         Ok(result)
     }

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::{Change, Update, UpdateError};
+use cartwheel_core::ring::Ring;
+use cartwheel_core::version::Siblings;
 use cartwheel_core::{Answer, ClientError, ClientRequest, Input, Key, Output};
 
 use super::oracle::ClusterSnapshot;
@@ -14,11 +16,12 @@ use crate::scenario::Fault;
 use crate::views::report::Traffic;
 use crate::views::trace::describe::{self, Operations};
 use crate::views::trace::fields::{self, Fields};
+use crate::views::trace::record_change::RecordChange;
 use crate::views::trace::recording::{
-    Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace, Sample, Step,
+    Detail, Downtime, FaultTrace, Lane, MessageOutcome, MessageTrace, Recording, RequestTrace, Sample, Step,
     StepKind, StoredCounts,
 };
-use crate::views::trace::size;
+use crate::views::trace::{fault_name, size};
 
 const SAMPLE_INTERVAL_NS: u64 = 50_000_000;
 
@@ -47,8 +50,9 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(nodes: u32, clients: u32) -> Self {
-        Self { recording: Recording { nodes, clients, ..Recording::default() }, ..Self::default() }
+    pub fn new(nodes: u32, clients: u32, (ring, n): (Ring, u8)) -> Self {
+        let recording = Recording { nodes, clients, rings: vec![(0, ring)], n, ..Recording::default() };
+        Self { recording, ..Self::default() }
     }
 
     pub fn finish(mut self, at_ns: u64) -> Recording {
@@ -330,11 +334,17 @@ impl Recorder {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: u32,
-        key: &Key,
+        (key, before): (&Key, &Siblings),
         update: &Update,
         result: &Result<Change, UpdateError>,
     ) {
-        let disk = snapshot.disk(NodeId(u64::from(node) + 1));
+        let id = NodeId(u64::from(node) + 1);
+        let disk = snapshot.disk(id);
+        let change = result.as_ref().ok().map(|change| RecordChange {
+            hints: disk.record(key).iter().flat_map(|record| record.hints.iter().copied()).collect(),
+            homes: snapshot.read_homes(id, key).to_vec(),
+            ..RecordChange::new(update, [before, disk.read(key)], change, snapshot.truth)
+        });
         let text = describe::update(update, result, snapshot.truth);
         let siblings = disk.read(key).versions().len() as u32;
         let hints = disk.hints() as u32;
@@ -343,6 +353,16 @@ impl Recorder {
         step.request = update.write().map(|write| write.request);
         (step.text, step.held) = (text, Some(StoredCounts { siblings, hints }));
         step.fields = fields::update(update, result, snapshot.truth);
+        step.detail = change.map(|change| Box::new(Detail::Record(change)));
+    }
+
+    pub fn record_ring(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
+        let rings = &mut self.recording.rings;
+        if let Some(ring) = snapshot.ring(NodeId(u64::from(node) + 1))
+            && rings.last().is_none_or(|(_, last)| last.version() < ring.version())
+        {
+            rings.push((snapshot.at_ns, ring.clone()));
+        }
     }
 
     pub fn record_fault(&mut self, snapshot: &ClusterSnapshot<'_>, fault: &Fault) {
@@ -350,9 +370,16 @@ impl Recorder {
         let lasts = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
         let (at_ns, nodes) = (snapshot.at_ns, fault.nodes());
         let until_ns = at_ns.saturating_add(lasts);
-        self.recording.faults.push(FaultTrace { text: text.clone(), at_ns, until_ns, nodes });
+        self.recording.faults.push(FaultTrace {
+            name: fault_name(fault),
+            text: text.clone(),
+            at_ns,
+            until_ns,
+            nodes,
+        });
         let step = self.step(snapshot.at_ns, Lane::World, StepKind::Fault);
         (step.text, step.fields) = (text, fields::fault(fault));
+        step.detail = Some(Box::new(Detail::Fault(fault.clone())));
     }
 
     pub fn record_end_of_faults(&mut self, snapshot: &ClusterSnapshot<'_>) {

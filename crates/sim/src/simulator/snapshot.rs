@@ -74,7 +74,8 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 impl Simulator<'_> {
     pub(super) fn recorded(self) -> Self {
         let (nodes, clients) = (self.processes.len() as u32, self.clients.clients() as u32);
-        Self { recorder: Some(Box::new(Recorder::new(nodes, clients))), ..self }
+        let recorder = Recorder::new(nodes, clients, (self.latest_ring(), self.scenario.cluster.n));
+        Self { recorder: Some(Box::new(recorder)), ..self }
     }
 
     pub(super) fn finish_recording(&mut self) -> Recording {

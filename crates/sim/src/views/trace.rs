@@ -3,10 +3,12 @@
 mod chrome;
 mod datatype;
 pub(crate) mod describe;
+mod fault_name;
 pub(crate) mod fields;
 mod format;
 mod jsonl;
 mod merge;
+pub(crate) mod record_change;
 pub(crate) mod recording;
 mod shiviz;
 
@@ -20,12 +22,12 @@ pub use describe::text_of;
 pub(crate) use describe::{
     request_name, siblings as siblings_in_words, value as value_in_words, version as version_in_words,
 };
+#[doc(hidden)]
+pub use fault_name::fault_name;
 pub use format::{Format, TraceWriter, UnknownFormat};
 pub use merge::{MergedTrace, TraceFilter, TraceMerger};
 pub use recording::Recording;
-pub(crate) use recording::{
-    FaultTrace, Lane, MessageOutcome, MessagePurpose, MessageTrace, RequestTrace, Step,
-};
+pub(crate) use recording::{Lane, MessageOutcome, MessagePurpose, MessageTrace, Step};
 pub use shiviz::SHIVIZ_PARSER;
 
 use std::hash::{Hash, Hasher};

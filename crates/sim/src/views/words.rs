@@ -8,3 +8,22 @@ pub fn seconds(ns: u64) -> String {
 pub fn join(items: impl IntoIterator<Item = impl ToString>, separator: &str) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(separator)
 }
+
+const NAMED_MAX: usize = 7;
+
+/// Returns a list such as `n1, n2 and n3`. The end of a long one is only counted.
+pub fn and(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    if items.len() > NAMED_MAX {
+        let others = format!("{} others", items.len() - (NAMED_MAX - 1));
+        items.splice(NAMED_MAX - 1.., [others]);
+    }
+    match items.pop() {
+        Some(last) if !items.is_empty() => format!("{} and {last}", items.join(", ")),
+        last => last.unwrap_or_default(),
+    }
+}
+
+pub fn counted(number: usize, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
+}

@@ -7,7 +7,7 @@ use cartwheel_core::version::{Siblings, Version};
 
 use super::dots::IssuedDot;
 use super::handoff::{HandoffOracle, Removal};
-use super::{ClusterSnapshot, Oracle, may_return, name, own_request};
+use super::{ClusterSnapshot, Oracle, may_return, name};
 use crate::simulator::workload::Truth;
 
 impl Oracle {
@@ -112,7 +112,7 @@ impl Oracle {
         if !is_new {
             return;
         }
-        let request = own_request(snapshot.truth, write.request, &write.value);
+        let request = snapshot.truth.own_request_of(write.request, &write.value);
         let is_own = |held: &&Version| snapshot.truth.own_request(held.request, &held.value) == request;
         let held = before.versions().iter().find(is_own).map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
@@ -153,7 +153,7 @@ impl Oracle {
 fn incoming_writes(truth: &Truth, update: &Update) -> Vec<WriteId> {
     match update {
         Update::Coordinate { write, .. } => {
-            truth.of_request(own_request(truth, write.request, &write.value)).into_iter().collect()
+            truth.of_request(truth.own_request_of(write.request, &write.value)).into_iter().collect()
         }
         Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
             truth.of_siblings(siblings).collect()

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::{Siblings, Value, Version};
 
 use super::changes::{Change, with_amount};
@@ -144,6 +145,10 @@ impl Truth {
     pub(crate) fn own_request(&self, sent: RequestId, value: &Value) -> RequestId {
         let Value::Data(bytes) = value else { return sent };
         self.of_value(bytes).and_then(|write| self.get(write)?.request).unwrap_or(sent)
+    }
+
+    pub(crate) fn own_request_of(&self, sent: RequestId, content: &WriteContent) -> RequestId {
+        if let WriteContent::Value(value) = content { self.own_request(sent, value) } else { sent }
     }
 
     pub fn of_request(&self, request: RequestId) -> Option<WriteId> {

@@ -5,14 +5,52 @@ use std::fmt;
 
 use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 
-use super::{Counter, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, percent};
+use super::{Counter, Expectation, Measurements, NodeLoad, Promise, Quantiles, Report, Requests, percent};
 use crate::views::words::{join, seconds};
 
+/// The text has all lists.
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_verdict(f)?;
+        self.write_requests(f)?;
+        self.write_mechanisms(f)?;
+        self.write_faults(f)?;
+        self.write_oracles(f)?;
+        self.write_expectations(f, |it| it.holds && !it.what.contains(" broken: "))?;
+        self.findings(f)?;
+        self.write_end(f)
+    }
+}
+
+impl Report {
+    /// Returns the text without its long lists. A run that is not as expected shows no measurements either.
+    #[doc(hidden)]
+    pub fn brief(&self) -> impl fmt::Display {
+        fmt::from_fn(|f| {
+            self.write_verdict(f)?;
+            if self.expectations_hold {
+                self.write_requests(f)?;
+                self.write_faults(f)?;
+            }
+            let checked = self.oracles.values().filter(|it| it.cases() > 0).count();
+            let (kept, idle) = (self.kept_promises().len(), self.oracles.len() - checked);
+            writeln!(
+                f,
+                "oracles       {kept} of {checked} checked ones hold, and {idle} had no case; --details lists all"
+            )?;
+            self.write_end(f)
+        })
+    }
+
+    fn write_verdict(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let flaw = self.flaw.as_ref().map(|flaw| format!(", flaw {flaw}")).unwrap_or_default();
         writeln!(f, "scenario      {}, seed {}{flaw}", self.scenario, self.seed)?;
-        write!(f, "{}", self.judgement)?;
+        writeln!(f, "verdict       {}: {}", self.verdict, self.summary())?;
+        self.write_expectations(f, |it| !it.holds && !it.what.contains(" broken: "))?;
+        write!(f, "{}", self.judgement)
+    }
+
+    fn write_requests(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "simulated     {}, {} events", seconds(self.simulated_ns), self.events)?;
         writeln!(f, "requests      {}", requests("gets", &self.gets))?;
         writeln!(f, "              {}", requests("puts", &self.puts))?;
@@ -26,9 +64,12 @@ impl fmt::Display for Report {
         self.write_availability(f)?;
         writeln!(f, "latency       {}", latency("get", &self.gets))?;
         writeln!(f, "              {}", latency("put", &self.puts))?;
+        let siblings = self.count(Counter::SiblingReads);
+        writeln!(f, "siblings      {siblings} reads met several versions, at most {}", self.siblings_max)
+    }
+
+    fn write_mechanisms(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = |counter| self.count(counter);
-        let siblings = count(Counter::SiblingReads);
-        writeln!(f, "siblings      {siblings} reads met several versions, at most {}", self.siblings_max)?;
         let (stored, delivered) = (count(Counter::HintsStored), count(Counter::HintsDelivered));
         let refused = count(Counter::HintsRefused);
         let refused = if refused > 0 { format!(", {refused} refused") } else { String::new() };
@@ -45,26 +86,32 @@ impl fmt::Display for Report {
             count(Counter::Forwards),
             count(Counter::Suspicions)
         )?;
-        self.write_measurements(f)?;
+        self.write_measurements(f)
+    }
+
+    fn write_faults(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "faults        {}", self.faults())?;
-        for missed in &self.missed_faults {
-            writeln!(f, "never struck  {missed}")?;
-        }
-        self.write_oracles(f)?;
-        for expectation in self.expectations.iter().filter(|it| !it.holds || !it.what.contains(" broken: ")) {
+        self.missed_faults.iter().try_for_each(|missed| writeln!(f, "never struck  {missed}"))
+    }
+
+    fn write_expectations(
+        &self,
+        f: &mut fmt::Formatter<'_>,
+        is_shown: fn(&&Expectation) -> bool,
+    ) -> fmt::Result {
+        self.expectations.iter().filter(is_shown).try_for_each(|expectation| {
             let holds = if expectation.holds { "holds" } else { "FAILS" };
-            writeln!(f, "expectation   {holds}  {}", expectation.what)?;
-        }
-        self.findings(f)?;
-        writeln!(f, "verdict       {}: {}", self.verdict, self.summary())?;
+            writeln!(f, "expectation   {holds}  {}", expectation.what)
+        })
+    }
+
+    fn write_end(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let result = if self.expectations_hold { "as expected" } else { "NOT as expected" };
         writeln!(f, "result        {result}")?;
         writeln!(f, "build         {}", self.build)?;
         write!(f, "trace digest  {}", self.trace_digest)
     }
-}
 
-impl Report {
     fn write_availability(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "availability  {}", percent(self.availability))?;
         let Measurements { visits, visits_succeeded, .. } = self.measurements;
@@ -194,8 +241,9 @@ impl Report {
             }
             keys => format!("{keys} keys differ between replicas"),
         });
-        for (guarantee, ruling) in self.judgement.broken() {
-            parts.push(format!("the guarantee {guarantee} was broken {} times", ruling.violations()));
+        let guarantees: Vec<String> = self.judgement.broken().map(|(it, _)| it.to_string()).collect();
+        if !guarantees.is_empty() {
+            parts.push(format!("broken guarantees: {}", guarantees.join(" ")));
         }
         if !self.unfinished.is_empty() {
             parts.push(format!("{} things were still under way", self.unfinished.len()));
@@ -203,8 +251,11 @@ impl Report {
         if self.hints_left > 0 {
             parts.push(format!("{} hints were never delivered", self.hints_left));
         }
-        for (promise, broken) in self.promises.iter().filter(|(_, broken)| broken.count > 0) {
-            parts.push(format!("{promise} was broken {} times", broken.count));
+        let promises =
+            self.promises.iter().filter(|(_, broken)| broken.count > 0).map(|(promise, _)| promise);
+        let promises = join(promises, " ");
+        if !promises.is_empty() {
+            parts.push(format!("broken oracles: {promises}"));
         }
         parts.join(", ")
     }

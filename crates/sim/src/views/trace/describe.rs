@@ -163,12 +163,14 @@ fn action(update: &Update, truth: &Truth) -> String {
         },
         Update::CoordinateWithin { coordinate, .. } => action(coordinate, truth),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
-        Update::Owe { home } => format!("owes it to {home}"),
-        Update::Redirect { home, to } => format!("owes it to {to:?} instead of {home}"),
+        Update::Owe { home } => format!("stores a hint for {home}"),
+        Update::Redirect { home, to } => {
+            format!("replaces the hint for {home} by hints for [{}]", join(to, " "))
+        }
         Update::Confirm => "confirms".into(),
         Update::Drop { .. } => "drops it".into(),
-        Update::Settle { home, .. } => format!("settles the hint for {home}"),
-        Update::Salvage { siblings: found, .. } => format!("is mended with {}", siblings(found, truth)),
+        Update::Settle { home, .. } => format!("deletes the hint for {home}"),
+        Update::Salvage { siblings: found, .. } => format!("is rebuilt from {}", siblings(found, truth)),
     }
 }
 
@@ -178,7 +180,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Ok(change) => {
             let dot = change.dot.map(|dot| format!(" as {dot}")).unwrap_or_default();
             let hint: String =
-                change.newly_owed.iter().map(|home| format!(", and owes it to {home}")).collect();
+                change.newly_owed.iter().map(|home| format!(", with a hint for {home}")).collect();
             format!("{action}{dot}: {}{hint}", siblings(&change.siblings, truth))
         }
         Err(refused) => format!("{action}: refused, {refused:?}"),
@@ -204,6 +206,23 @@ fn key_of(event: &Event) -> Option<&Key> {
     }
 }
 
+fn event_in_words(event: &Event) -> String {
+    match event {
+        Event::SloppyWrite { .. } => "meets W with a fallback".into(),
+        Event::HintStored { home, .. } => format!("has synced a hint for {home}"),
+        Event::HintDelivered { home, .. } => format!("has delivered a hint to {home}"),
+        Event::SiblingsRead { count, .. } => format!("reads {count} siblings"),
+        Event::ReadRepair { node, .. } => format!("repairs {node} after a read"),
+        Event::AntiEntropyRepair { peer, .. } => format!("finds that {peer} has another state"),
+        Event::Forwarded { to, .. } => format!("forwards a put to {to}"),
+        Event::Suspected { node } => format!("suspects {node}"),
+        Event::Alive { node } => format!("hears from {node} again"),
+        Event::HandedOver { .. } => "has handed the key over".into(),
+        Event::Reaped { .. } => "has reaped the tombstone".into(),
+        _ => debug(event),
+    }
+}
+
 /// Describes an input that is neither a message of a peer nor a request of a client.
 pub(crate) fn input(input: &Input) -> (StepKind, String) {
     match input {
@@ -220,7 +239,9 @@ pub(crate) fn input(input: &Input) -> (StepKind, String) {
 /// Describes an output that is neither a message nor for the disk, and returns its key.
 pub(crate) fn output(output: &Output) -> Option<(StepKind, Vec<Key>, String)> {
     Some(match output {
-        Output::Event(event) => (StepKind::Note, key_of(event).into_iter().cloned().collect(), debug(event)),
+        Output::Event(event) => {
+            (StepKind::Note, key_of(event).into_iter().cloned().collect(), event_in_words(event))
+        }
         Output::AdminReply(reply) => (StepKind::Operator, Vec::new(), debug(&reply.result)),
         Output::StartOver { seen, number } => {
             let text =
@@ -338,7 +359,7 @@ fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
             ("read-reply", Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
         }
         ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
-            let owed = owed.map(|home| format!(", owed to {home}")).unwrap_or_default();
+            let owed = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
             ("write", vec![key.clone()], format!("{}{owed}, behind fence {fence}", siblings(state, truth)))
         }
         ReplicaMessage::Confirm { key, digest, .. } => {

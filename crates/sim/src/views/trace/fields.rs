@@ -24,9 +24,9 @@ pub(crate) fn message(message: &Message, truth: &Truth) -> Fields {
             let own = [("fence", json!(fence)), ("peer", json!(owed.map(|home| home.to_string())))];
             state(siblings, truth).into_iter().chain(own).collect()
         }
-        Message::Forward(ForwardMessage::Request { request, .. } | ForwardMessage::Offer { request, .. }) => {
-            vec![("write", json!(truth.of_request(*request)))]
-        }
+        Message::Forward(
+            ForwardMessage::Request { request, value, .. } | ForwardMessage::Offer { request, value, .. },
+        ) => vec![("write", json!(truth.of_request(truth.own_request_of(*request, value))))],
         Message::Forward(ForwardMessage::Declined { error, .. }) => vec![("error", variant(error))],
         Message::Forward(ForwardMessage::Reply { result, .. }) => response(result, truth),
         Message::AntiEntropy(AntiEntropyMessage::Compare { partition, nodes, .. }) => {
@@ -99,6 +99,7 @@ pub(crate) fn output(output: &Output) -> Fields {
         Event::MemberChanged { node, status } => {
             vec![("peer", json!(node.to_string())), ("status", variant(status))]
         }
+        Event::OldCopy { seen, number } => vec![("seen", json!(seen)), ("number", json!(number))],
         Event::SiblingsRead { count, .. } => vec![("count", json!(count))],
         Event::SiblingsLarge { bytes, .. } | Event::SiblingRefused { bytes, .. } => {
             vec![("bytes", json!(bytes))]

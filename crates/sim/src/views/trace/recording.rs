@@ -2,11 +2,14 @@
 
 use std::fmt;
 
-use cartwheel_core::id::RequestId;
+use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::ring::Ring;
 use cartwheel_core::{ClientOp, ClientRequest, Key};
 use strum::{IntoStaticStr, VariantArray};
 
 use super::fields::Fields;
+use super::record_change::RecordChange;
+use crate::scenario::Fault;
 
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
 #[derive(Debug, Default)]
@@ -25,6 +28,10 @@ pub struct Recording {
     pub(crate) faults: Vec<FaultTrace>,
     pub(crate) downs: Vec<Downtime>,
     pub(crate) samples: Vec<Sample>,
+    /// Each ring has the time at which the first node used it.
+    pub(crate) rings: Vec<(u64, Ring)>,
+    /// The number of homes of a key.
+    pub(crate) n: u8,
     /// The time at which all faults ended. `None`: the recording ends earlier.
     pub(crate) peace_ns: Option<u64>,
     /// This time is 0, unless the recording contains only a part of the run.
@@ -77,6 +84,12 @@ pub(crate) enum Lane {
     Client(u32),
 }
 
+impl Lane {
+    pub fn of(node: NodeId) -> Self {
+        Self::Node(node.0 as u32 - 1)
+    }
+}
+
 impl fmt::Display for Lane {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -102,12 +115,21 @@ pub(crate) struct Step {
     pub held: Option<StoredCounts>,
     /// A step has these fields in addition to the fields of its message.
     pub fields: Fields,
+    /// Only a simulated run has details.
+    pub detail: Option<Box<Detail>>,
+}
+
+#[derive(Clone, Debug)]
+#[expect(clippy::large_enum_variant, reason = "it is boxed as a whole, and faults are rare")]
+pub(crate) enum Detail {
+    Record(RecordChange),
+    Fault(Fault),
 }
 
 impl Step {
     pub fn new(at_ns: u64, lane: Lane, what: StepKind) -> Self {
         let (message, keys, request, text, held) = (None, Vec::new(), None, String::new(), None);
-        Self { at_ns, lane, what, message, keys, request, text, held, fields: Fields::new() }
+        Self { at_ns, lane, what, message, keys, request, text, held, fields: Fields::new(), detail: None }
     }
 }
 
@@ -275,6 +297,7 @@ pub(crate) struct Attempt {
 
 #[derive(Debug)]
 pub(crate) struct FaultTrace {
+    pub name: String,
     pub text: String,
     pub at_ns: u64,
     /// This time equals `at_ns` if the fault has no duration.

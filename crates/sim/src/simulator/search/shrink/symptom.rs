@@ -67,24 +67,28 @@ impl Symptom {
 
     /// Explains what went wrong in `report`, for readers who do not know the code, with the oracle and an example.
     pub fn cause(self, report: &Report) -> String {
-        let example = match self {
-            Self::LostWrite => report.lost.first().cloned(),
+        let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
+        format!("{} ({}){example}", self.problem(), self.oracle())
+    }
+
+    pub(crate) fn examples(self, report: &Report) -> Vec<String> {
+        match self {
+            Self::LostWrite => report.lost.clone(),
             Self::Broken(promise) => {
-                report.promises.get(&promise).and_then(|broken| broken.examples.first().cloned())
+                report.promises.get(&promise).map(|broken| broken.examples.clone()).unwrap_or_default()
             }
             Self::Guarantee(guarantee) => report
                 .judgement
                 .guarantees
                 .get(&guarantee)
-                .and_then(|ruling| ruling.examples().first().cloned()),
+                .map(|it| it.examples().to_vec())
+                .unwrap_or_default(),
             Self::Diverged => {
-                report.diverged.first().map(|key| format!("{}: {}", key.key, describe_copies(key)))
+                report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
             }
-            Self::HintsLeft => Some(format!("{} hints are left", report.hints_left)),
-            Self::Unfinished => report.unfinished.first().cloned(),
-        };
-        let example = example.map(|example| format!(": {example}")).unwrap_or_default();
-        format!("{} ({}){example}", self.problem(), self.oracle())
+            Self::HintsLeft => vec![format!("{} hints are left", report.hints_left)],
+            Self::Unfinished => report.unfinished.clone(),
+        }
     }
 
     fn problem(self) -> &'static str {

@@ -1,143 +1,77 @@
-// Draws the charts below the diagram, which have the same time axis, and the overview of the whole run above it.
+// Draws the charts of the original run below the diagram. They share its axis, unless that is narrow or leaves out time.
 
-const CHARTS = ["availability", "latency", "siblings", "hints"];
+import { axisOf, LEFT } from "./axis.js";
+import { byId, element } from "./dom.js";
+import { box, hatching, penOf, write } from "./pen.js";
+import { inView, state, wholeRun } from "./state.js";
+import { counted, duration } from "./words.js";
 
-function chart(name, top, unit) {
-  const element = document.getElementById(name);
-  const { pen, width, height } = prepareCanvas(element, Number(element.getAttribute("data-height")));
-  const y = (value) => height - 4 - (value / top) * (height - 12);
-  pen.strokeStyle = colours.line;
-  pen.lineWidth = 0.5;
-  pen.fillStyle = colours.faint;
-  for (const value of [0, top]) {
-    pen.beginPath();
-    pen.moveTo(LEFT, y(value));
-    pen.lineTo(width, y(value));
-    pen.stroke();
-    pen.textAlign = "right";
-    pen.fillText(unit(value), LEFT - 4, Math.max(7, Math.min(height - 7, y(value))));
-    pen.textAlign = "left";
+/** @import { Run } from "./run.js" */
+
+const CHART = 46, BAR = 6;
+/** A view of less time has too few requests for a chart. */
+const NARROW = 50_000;
+const TITLES = ["Requests", "Latency", "Siblings", "Hints"];
+
+export function createCharts() {
+  byId("charts").append(...TITLES.flatMap((title) => [
+    element("h2", {}, title, element("span", { id: `${title}-says` })),
+    element("canvas", { id: title, role: "img", "aria-label": `${title} over time` }),
+  ]));
+}
+
+/** @param {string} title @param {string} caption @param {string} top @param {number[]} shares @param {number[]} [hatched] */
+function chart(title, caption, top, shares, hatched = []) {
+  const { pen, width } = penOf(byId(title), CHART), bar = (width - LEFT - 8) / shares.length;
+  byId(`${title}-says`).textContent = ` · ${caption}`;
+  write(pen, top, LEFT - 6, 7, { name: "faint", align: "right" });
+  [2, CHART - 1].forEach((y) => box(pen, "line", 1, LEFT, y, width - LEFT - 8, 1));
+  shares.forEach((share, index) => share && box(pen, "lane", 1, LEFT + index * bar, CHART - 1, bar - 1, -Math.max(1, share * (CHART - 3))));
+  pen.fillStyle = hatching(pen);
+  hatched.forEach((share, index) => share && pen.fillRect(LEFT + index * bar, CHART - 1, bar - 1, -Math.max(4, share * (CHART - 3))));
+}
+
+/** @param {number[]} values @param {number} share */
+const quantile = (values, share) => Float64Array.from(values).sort()[Math.ceil(values.length * share) - 1] ?? 0;
+
+/** Returns the most siblings on any node over time, of the chosen key or of all. @param {Run} run */
+function siblingsOverTime(run) {
+  if (!state.key) return run.samples.map(([at, , siblings]) => [at, siblings]);
+  const held = new Map();
+  return run.shown.steps.filter((step) => step.siblings >= 0).map((step) => [step.at, Math.max(...held.set(step.lane, step.siblings).values())]);
+}
+
+export function drawCharts() {
+  const [run] = state.runs, width = byId("charts").clientWidth, isWhole = state.spans.length > 1 || inView().to - inView().from < NARROW;
+  const [{ from, to }] = axisOf(width, isWhole ? [wholeRun()] : state.spans).parts;
+  const count = Math.max(20, Math.floor((width - LEFT) / BAR)), where = (isWhole ? "in the whole run" : "in view") + (state.runs.length > 1 ? " of A" : "");
+  /** @param {number} time */
+  const binOf = (time) => Math.floor(((time - from) / (to - from)) * count);
+  const bins = Array.from({ length: count }, () => ({ failed: 0, took: /** @type {number[]} */ ([]) }));
+  for (const { began, ended, ok } of run.shown.requests) {
+    const bin = bins[binOf(ended)];
+    if (bin && ok === 1) bin.took.push(ended - began);
+    else if (bin && ok === 0) bin.failed += 1;
   }
-  pen.beginPath();
-  pen.rect(LEFT, 0, width - LEFT, height);
-  pen.clip();
-  pen.fillStyle = colours.band;
-  pen.globalAlpha = 0.1;
-  for (const fault of data.faults) {
-    const from = xOf(fault.at);
-    pen.fillRect(from, 0, Math.max(1, xOf(fault.until) - from), height);
+  const took = bins.flatMap((bin) => bin.took), failed = bins.reduce((sum, bin) => sum + bin.failed, 0);
+  const most = Math.max(1, ...bins.map((bin) => bin.took.length + bin.failed));
+  const results = `${counted(took.length + failed, "result")} ${where}; ${failed} failed (hatched)`;
+  chart("Requests", results, String(most), bins.map((bin) => (bin.took.length + bin.failed) / most), bins.map((bin) => bin.failed / most));
+  const slow = bins.map((bin) => quantile(bin.took, 0.99)), slowest = Math.max(1e3, ...slow);
+  const latency = took.length ? `p99, logarithmic; median ${duration(quantile(took, 0.5))} and p99 ${duration(quantile(took, 0.99))} ${where}` : `none ${where}`;
+  chart("Latency", latency, duration(slowest), slow.map((us) => Math.log(Math.max(1, us / 100)) / Math.log(slowest / 100)));
+  /** @param {string} title @param {string} caption @param {number[][]} points */
+  function levels(title, caption, points) {
+    let next = 0, level = 0;
+    const values = bins.map((_, bin) => {
+      while (next < points.length && binOf(points[next][0]) < bin) level = points[next++][1];
+      let peak = level;
+      while (next < points.length && binOf(points[next][0]) === bin) peak = Math.max(peak, (level = points[next++][1]));
+      return peak;
+    });
+    const top = Math.max(1, ...values);
+    chart(title, caption, String(top), values.map((value) => value / top));
   }
-  pen.globalAlpha = 1;
-  if (data.peace >= 0) {
-    pen.fillStyle = colours.peace;
-    pen.fillRect(xOf(data.peace), 0, 1, height);
-  }
-  return { pen, y, height };
-}
-
-function drawCharts() {
-  const count = Math.max(20, Math.min(240, Math.floor((view.width - LEFT) / 6)));
-  const bins = requestBins(view.from, view.to, count);
-  const width = (view.width - LEFT) / count;
-  drawAvailability(bins, width);
-  drawLatency(bins, width);
-  drawLine("siblings", siblingPoints(), "replica", "the most versions of one key on one node");
-  drawLine("hints", hintPoints(), "client", "held by all nodes, of all keys");
-}
-
-function drawAvailability(bins, width) {
-  const { pen, y } = chart("availability", 1, (part) => part * 100 + " %");
-  let ok = 0, failed = 0;
-  bins.forEach((bin, index) => {
-    ok += bin.ok;
-    failed += bin.failed;
-    const all = bin.ok + bin.failed;
-    if (all === 0) return;
-    const x = LEFT + index * width;
-    pen.fillStyle = colours.good;
-    pen.fillRect(x, y(bin.ok / all), Math.max(1, width - 1), y(0) - y(bin.ok / all));
-    pen.fillStyle = colours.bad;
-    pen.fillRect(x, y(1), Math.max(1, width - 1), y(bin.ok / all) - y(1));
-  });
-  const result = `${ok} of ${ok + failed} in what is shown` + (failed ? `; ${failed} failed` : "");
-  setCaption("availability", ok + failed ? result : "no results are known in what is shown");
-}
-
-// Draws the median and the 99th percentile on a logarithmic scale.
-function drawLatency(bins, width) {
-  const took = bins.flatMap((bin) => bin.took);
-  const most = Math.max(1e7, ...bins.map((bin) => bin.took.at(-1) ?? 0));
-  const decades = Math.ceil(Math.log10(most) - 5);
-  const { pen, y } = chart("latency", decades, (value) => span(10 ** (value + 5)));
-  const scale = (ns) => y(Math.max(0, Math.log10(Math.max(ns, 1e5)) - 5));
-  for (let decade = 1; decade < decades; decade += 1) {
-    pen.fillStyle = colours.line;
-    pen.fillRect(LEFT, y(decade), view.width, 0.5);
-  }
-  bins.forEach((bin, index) => {
-    if (bin.took.length === 0) return;
-    const x = LEFT + index * width;
-    const [half, most] = [scale(quantile(bin.took, 0.5)), scale(quantile(bin.took, 0.99))];
-    pen.fillStyle = colours.client;
-    pen.globalAlpha = 0.35;
-    pen.fillRect(x, most, Math.max(1, width - 1), half - most);
-    pen.globalAlpha = 1;
-    pen.fillRect(x, half - 1, Math.max(2, width - 1), 2);
-    pen.fillRect(x, most - 1, Math.max(2, width - 1), 1);
-  });
-  took.sort((one, other) => one - other);
-  setCaption("latency", took.length ? `from the median (thick) to the 99th percentile; in what is shown ${span(quantile(took, 0.5))} and ${span(quantile(took, 0.99))}` : "no latency is known in what is shown");
-}
-
-function drawLine(name, points, colour, what) {
-  let most = 0;
-  points.forEach(([at, value]) => { if (at >= view.from && at <= view.to) most = Math.max(most, value); });
-  const before = points.findLast(([at]) => at <= view.from);
-  most = Math.max(most, before ? before[1] : 0);
-  const { pen, y, height } = chart(name, Math.max(1, most), String);
-  pen.strokeStyle = pen.fillStyle = colours[colour];
-  pen.lineWidth = 1.5;
-  const line = new Path2D();
-  let last = 0;
-  line.moveTo(0, y(0));
-  for (const [at, value] of points) {
-    const x = Math.max(-9, Math.min(view.width + 9, xOf(at)));
-    line.lineTo(x, y(last));
-    line.lineTo(x, y(value));
-    last = value;
-  }
-  line.lineTo(Math.min(view.width + 9, xOf(model.end)), y(last));
-  pen.stroke(line);
-  line.lineTo(Math.min(view.width + 9, xOf(model.end)), height + 9);
-  line.lineTo(-9, height + 9);
-  pen.globalAlpha = 0.18;
-  pen.fill(line);
-  setCaption(name, `${what}; at most ${most} in what is shown`);
-}
-
-function setCaption(name, text) {
-  document.getElementById(name + "-says").textContent = "· " + text;
-}
-
-// Draws the number of events over the whole run, and a frame around the visible part.
-function drawOverview() {
-  const element = document.getElementById("overview");
-  const { pen, width, height } = prepareCanvas(element, Number(element.getAttribute("data-height")));
-  const x = (time) => LEFT + (time / model.end) * (width - LEFT);
-  const columns = Math.floor((width - LEFT) / 2);
-  const busy = new Array(columns + 1).fill(0);
-  model.steps.forEach((index) => (busy[Math.floor((stepTime(index) / model.end) * columns)] += 1));
-  const most = Math.max(1, ...busy);
-  pen.fillStyle = colours.lane;
-  busy.forEach((count, column) => {
-    const tall = Math.sqrt(count / most) * (height - 6);
-    pen.fillRect(LEFT + column * 2, height - 2 - tall, 2, tall);
-  });
-  pen.fillStyle = colours.band;
-  for (const fault of data.faults) pen.fillRect(x(fault.at), 0, Math.max(2, x(fault.until) - x(fault.at)), 2);
-  pen.strokeStyle = colours.mark;
-  pen.lineWidth = 1.5;
-  pen.strokeRect(x(view.from) + 0.5, 3, Math.max(3, x(view.to) - x(view.from) - 1), height - 4);
-  pen.fillStyle = colours.faint;
-  pen.fillText("run", 8, height / 2);
+  levels("Siblings", `the most versions of ${state.key || "one key"} on one node`, siblingsOverTime(run));
+  levels("Hints", "on all nodes, of all keys", run.samples);
 }

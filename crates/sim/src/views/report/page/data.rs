@@ -1,309 +1,227 @@
-//! Prepares the data for the page's scripts. A run can have 100,000 events, so rows are short and texts are shared.
+//! Prepares the events for the page's scripts. A run can have 200,000 of them, so they come in columns that compress well: texts
+//! are numbers into tables, and times are differences in microseconds. `run.js` reads them.
 
 use std::collections::BTreeMap;
-use std::io;
+use std::hash::Hash;
 
-use cartwheel_check::{DivergedKey, Guarantee, Ruling};
 use cartwheel_core::Key;
-use cartwheel_core::id::RequestId;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
 use serde::Serialize;
+use serde_json::{Value, json};
 
-use crate::scenario::Scenario;
-use crate::views::report::{Report, describe_copies};
-use crate::views::trace::recording::{Downtime, Sample};
-use crate::views::trace::{
-    Lane, MessageOutcome, MessagePurpose, MessageTrace, Recording, RequestTrace, Step, request_name,
-};
+use crate::views::trace::recording::{Detail, StepKind};
+use crate::views::trace::{Lane, MessageOutcome, MessagePurpose, Recording, Step, request_name};
+use crate::views::words::join;
+
+/// A ring shows only the first fallbacks of a key.
+const FALLBACKS_MAX: usize = 4;
+
+/// The rows of a table as columns with these names. A missing number is -1.
+struct Columns<const N: usize>([&'static str; N], [Vec<i64>; N]);
+
+impl<const N: usize> Columns<N> {
+    fn of(names: [&'static str; N], rows: impl Iterator<Item = [i64; N]>) -> Self {
+        let mut columns = [const { Vec::new() }; N];
+        rows.for_each(|row| columns.iter_mut().zip(row).for_each(|(column, cell)| column.push(cell)));
+        Self(names, columns)
+    }
+}
+
+impl<const N: usize> Serialize for Columns<N> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_map(self.0.iter().zip(&self.1))
+    }
+}
+
+/// Numbers its items in the order in which they first come.
+struct Table<T> {
+    items: Vec<T>,
+    numbers: rustc_hash::FxHashMap<T, i64>,
+}
+
+impl<T: Clone + Eq + Hash> Table<T> {
+    fn new() -> Self {
+        Self { items: Vec::new(), numbers: rustc_hash::FxHashMap::default() }
+    }
+
+    fn number(&mut self, item: T) -> i64 {
+        *self.numbers.entry(item).or_insert_with_key(|item| {
+            self.items.push(item.clone());
+            self.items.len() as i64 - 1
+        })
+    }
+}
 
 #[derive(Serialize)]
-struct Data<'a> {
+#[serde(rename_all = "camelCase")]
+struct Events<'a> {
     #[serde(flatten)]
-    head: &'a PageHead,
-    begin: u64,
-    end: u64,
-    /// The time at which the last fault ended, or -1 if the faults never ended.
-    peace: i64,
-    lanes: Vec<String>,
-    /// The lanes in the order in which they are drawn: clients above nodes.
-    #[serde(rename = "drawOrder")]
-    draw_order: Vec<u32>,
+    frame: Value,
+    messages: Columns<9>,
+    steps: Columns<3>,
+    /// Only the steps without a message have a row here.
+    notes: Columns<6>,
+    requests: Columns<4>,
+    kinds: Vec<&'static str>,
+    whats: Vec<&'static str>,
+    texts: Vec<std::borrow::Cow<'a, str>>,
     keys: Vec<String>,
-    talks: Vec<&'static str>,
-    faults: Vec<FaultRow>,
-    downs: Vec<(u32, u64, i64)>,
-    samples: Vec<(u64, u32, u32)>,
-    requests: Vec<RequestRow>,
-    names: Vec<String>,
-    kinds: Vec<String>,
-    whats: Vec<String>,
-    messages: Vec<MessageRow>,
-    steps: Vec<StepRow>,
-    texts: Vec<String>,
+    key_sets: Vec<Vec<i64>>,
+    rings: Vec<Value>,
 }
 
-#[derive(Serialize)]
-struct FaultRow {
-    text: String,
-    at: u64,
-    until: u64,
-    /// The lanes of the affected nodes.
-    nodes: Vec<u32>,
+fn us(ns: u64) -> i64 {
+    (ns / 1_000) as i64
 }
 
-#[derive(Serialize)]
-struct RequestRow {
-    key: i64,
-    began: u64,
-    ended: i64,
-    /// `None`: the result is unknown.
-    ok: Option<bool>,
+/// Returns the difference from the last value.
+fn step_from(last: &mut i64, value: i64) -> i64 {
+    value - std::mem::replace(last, value)
 }
 
-/// The columns are sender, receiver, kind, purpose, keys, text, time of sending, time of arrival, outcome and request.
-/// A missing time of arrival or request is -1.
-type MessageRow = (u32, u32, u32, u32, Keys, u32, u64, i64, u32, i64);
-
-/// The columns are time, lane, kind of event, message, keys, text and number of siblings. A missing message is -1, and
-/// so is the number of siblings if the step updated no record.
-type StepRow = (u64, u32, u32, i64, Keys, u32, i64);
-
-/// One key (-1 if there is none), or several.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Keys {
-    One(i64),
-    Several(Vec<i64>),
-}
-
-/// A table of texts without duplicates.
-#[derive(Default)]
-struct Texts {
-    texts: Vec<String>,
-    indices: BTreeMap<String, u32>,
-}
-
-impl Texts {
-    /// Adds the text if it is new.
-    fn index_of(&mut self, text: &str) -> u32 {
-        if let Some(index) = self.indices.get(text) {
-            return *index;
-        }
-        let index = self.texts.len() as u32;
-        self.texts.push(text.to_owned());
-        self.indices.insert(text.to_owned(), index);
-        index
-    }
-}
-
-/// Assigns numbers to everything that rows refer to.
-#[derive(Default)]
-struct Tables {
-    lanes: Vec<Lane>,
-    keys: BTreeMap<Key, i64>,
-    requests: BTreeMap<RequestId, i64>,
-    kinds: Texts,
-    whats: Texts,
-    texts: Texts,
-}
-
-impl Tables {
-    fn new(recording: &Recording) -> Self {
-        let named = recording.messages.iter().flat_map(|message| &message.keys);
-        let named = named.chain(recording.steps.iter().flat_map(|step| &step.keys));
-        let mut keys: Vec<&Key> = named.collect();
-        keys.sort_unstable();
-        keys.dedup();
-        // Sort numbers by value: `cart-2` comes before `cart-10`.
-        keys.sort_by_cached_key(|key| (key.bucket().to_vec(), key.key().len(), key.key().to_vec()));
-        Self {
-            lanes: recording.lanes(),
-            keys: keys.into_iter().cloned().zip(0..).collect(),
-            requests: recording.requests.iter().map(|trace| trace.request).zip(0..).collect(),
-            ..Self::default()
-        }
-    }
-
-    fn lane(&self, lane: Lane) -> u32 {
-        self.lanes.iter().position(|other| *other == lane).unwrap_or_default() as u32
-    }
-
-    fn key(&self, key: &Key) -> i64 {
-        self.keys.get(key).copied().unwrap_or(-1)
-    }
-
-    fn keys(&self, keys: &[Key]) -> Keys {
-        match keys {
-            [] => Keys::One(-1),
-            [key] => Keys::One(self.key(key)),
-            keys => Keys::Several(keys.iter().map(|key| self.key(key)).collect()),
-        }
-    }
-
-    fn message(&mut self, message: &MessageTrace) -> MessageRow {
-        let (received_ns, outcome) = match message.outcome {
-            MessageOutcome::UnderWay(_) => (-1, 0),
-            MessageOutcome::Lost => (-1, 1),
-            MessageOutcome::Heard(at) => (at as i64, 2),
-            MessageOutcome::Unheard(at) => (at as i64, 3),
+pub fn json(recording: &Recording) -> String {
+    let (mut kinds, mut whats, mut texts, mut key_sets) =
+        (Table::new(), Table::new(), Table::new(), Table::<&[Key]>::new());
+    let lane = |lane| lane_number(recording, lane);
+    let requests: BTreeMap<_, _> = recording.requests.iter().map(|it| it.request).zip(0..).collect();
+    let mut sent = 0;
+    let messages = recording.messages.iter().map(|it| {
+        let (fate, took) = match it.outcome {
+            MessageOutcome::UnderWay(_) => (0, 0),
+            MessageOutcome::Lost => (1, 0),
+            MessageOutcome::Heard(at) => (2, us(at) - us(it.sent_ns)),
+            MessageOutcome::Unheard(at) => (3, us(at) - us(it.sent_ns)),
         };
-        let purpose = message.purpose as u32;
-        let request = message.request.and_then(|request| self.requests.get(&request)).copied().unwrap_or(-1);
-        let copy = if message.copy_of.is_some() { " (a second copy)" } else { "" };
-        let text = self.texts.index_of(&format!("{}{copy}", message.text));
-        let (from, to) = (self.lane(message.from), self.lane(message.to));
-        let kind = self.kinds.index_of(message.kind);
-        let keys = self.keys(&message.keys);
-        (from, to, kind, purpose, keys, text, message.sent_ns, received_ns, outcome, request)
-    }
-
-    fn step(&mut self, recording: &Recording, step: &Step) -> StepRow {
-        let text = self.texts.index_of(recording.text(step));
-        let what = self.whats.index_of(step.what.name());
-        let message = step.message.map_or(-1, |message| message as i64);
-        let siblings = step.held.map_or(-1, |held| i64::from(held.siblings));
-        (step.at_ns, self.lane(step.lane), what, message, self.keys(&step.keys), text, siblings)
-    }
-
-    fn request(&self, trace: &RequestTrace) -> RequestRow {
-        RequestRow {
-            key: self.key(&trace.key),
-            began: trace.began_ns,
-            ended: trace.ended_ns().map_or(-1, |at| at as i64),
-            ok: trace.has_succeeded(),
-        }
-    }
-}
-
-/// The texts above and beside the diagrams.
-#[derive(Clone, Debug, Default, Serialize)]
-pub struct PageHead {
-    pub title: String,
-    /// The paragraph below the title.
-    pub about: String,
-    pub facts: String,
-    /// The verdict is either `green` or `red`.
-    pub verdict: String,
-    /// The verdict in one sentence, without the full stop.
-    pub summary: String,
-    /// Each guarantee in the words of the README, its ruling, and the colour for that: `green`, `red` or none.
-    pub guarantees: Vec<(String, String, String)>,
-    /// These notes limit the verdict. They list exemptions, oracles without a case, and faults that never struck.
-    pub notes: Vec<(String, Vec<String>)>,
-    /// Problems and other findings, grouped under titles.
-    pub findings: Vec<(String, Vec<String>)>,
-    pub kept: Vec<String>,
-    /// The flag is true if the expectation was met.
-    pub expectations: Vec<(String, bool)>,
-    pub counters: Vec<(String, u64)>,
-}
-
-impl PageHead {
-    pub(super) fn of(scenario: &Scenario, report: &Report, recording: &Recording) -> Self {
-        let flaw = report.flaw.as_ref().map(|flaw| format!("flaw {flaw} · ")).unwrap_or_default();
-        let shown = recording.steps.iter().filter(|step| !step.what.is_noise()).count();
-        let (seed, digest) = (report.seed, &report.trace_digest);
-        let end = crate::views::words::seconds(recording.end_ns);
-        Self {
-            title: report.scenario.clone(),
-            about: scenario.about.trim().to_owned(),
-            facts: format!(
-                "seed {seed} · {flaw}{end} simulated · {shown} events shown · trace digest {digest} · build {}",
-                report.build
-            ),
-            verdict: report.verdict.clone(),
-            summary: report.summary(),
-            guarantees: report.judgement.guarantees.iter().map(guarantee).collect(),
-            notes: notes(report),
-            findings: findings(report),
-            kept: report.kept_promises(),
-            expectations: report.expectations.iter().map(|found| (found.what.clone(), found.holds)).collect(),
-            counters: report.counters.iter().map(|(counter, count)| (counter.name(), *count)).collect(),
-        }
-    }
-}
-
-/// The result is safe to put into an HTML script element.
-pub(super) fn json(head: &PageHead, recording: &Recording) -> io::Result<String> {
-    let mut tables = Tables::new(recording);
-    let messages = recording.messages.iter().map(|message| tables.message(message)).collect();
-    let shown = recording.steps.iter().filter(|step| !step.what.is_noise());
-    let steps = shown.map(|step| tables.step(recording, step)).collect();
-    let mut keys: Vec<(i64, String)> =
-        tables.keys.iter().map(|(key, index)| (*index, key.to_string())).collect();
-    keys.sort_unstable();
-    let clients = (0..recording.clients).map(|client| tables.lane(Lane::Client(client)));
-    let mut nodes: Vec<u32> = (0..recording.nodes).collect();
-    // Nodes without a recording have the last lanes.
-    nodes.sort_by_key(|lane| recording.names.get(*lane as usize));
-    let fault = |fault: &crate::views::trace::FaultTrace| FaultRow {
-        text: fault.text.clone(),
-        at: fault.at_ns,
-        until: fault.until_ns,
-        nodes: fault.nodes.iter().map(|number| tables.lane(Lane::Node(number - 1))).collect(),
-    };
-    let down = |down: &Downtime| {
-        (tables.lane(Lane::Node(down.node)), down.from_ns, down.until_ns.map_or(-1, |at| at as i64))
-    };
-    let sample = |sample: &Sample| (sample.at_ns, sample.hints.iter().sum(), sample.siblings_max);
-    let data = Data {
-        head,
-        begin: recording.begin_ns,
-        end: recording.end_ns,
-        peace: recording.peace_ns.map_or(-1, |at| at as i64),
-        lanes: tables.lanes.iter().map(|lane| recording.lane_name(*lane)).collect(),
-        draw_order: clients.chain(nodes).collect(),
-        keys: keys.into_iter().map(|(_, key)| key).collect(),
-        talks: MessagePurpose::ALL.iter().map(|purpose| purpose.name()).collect(),
-        faults: recording.faults.iter().map(fault).collect(),
-        downs: recording.downs.iter().map(down).collect(),
-        samples: recording.samples.iter().map(sample).collect(),
-        requests: recording.requests.iter().map(|trace| tables.request(trace)).collect(),
-        names: recording.requests.iter().map(|trace| request_name(trace.request)).collect(),
+        let text = if it.copy_of.is_some() {
+            format!("{} (a second copy)", it.text).into()
+        } else {
+            (&it.text).into()
+        };
+        let request = it.request.and_then(|request| requests.get(&request)).map_or(-1, |number| *number);
+        let (kind, keys) = (kinds.number(it.kind) * 8 + it.purpose as i64, key_sets.number(&it.keys));
+        [
+            lane(it.from),
+            lane(it.to),
+            kind,
+            keys,
+            texts.number(text),
+            step_from(&mut sent, us(it.sent_ns)),
+            took,
+            fate,
+            request,
+        ]
+    });
+    let messages =
+        Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
+    let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
+    let (mut seq, mut message, mut at) = (0, 0, 0);
+    let steps = shown().map(|(number, step)| {
+        let back = step.message.map_or(0, |index| {
+            let back = message - index as i64;
+            message = message.max(index as i64);
+            back
+        });
+        [
+            step_from(&mut seq, number),
+            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
+            back,
+        ]
+    });
+    let steps = Columns::of(["seq", "what", "back"], steps);
+    let notes = shown().filter(|(_, step)| step.message.is_none()).map(|(_, step)| {
+        let siblings = step.held.map_or(-1, |held| held.siblings.into());
+        let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
+        let (text, keys) = (texts.number((&step.text).into()), key_sets.number(&step.keys));
+        [step_from(&mut at, us(step.at_ns)), lane(step.lane), keys, text, siblings, holds]
+    });
+    let notes = Columns::of(["at", "lane", "keys", "text", "siblings", "holds"], notes);
+    let mut began = 0;
+    let requests = recording.requests.iter().map(|it| {
+        let took = us(it.ended_ns().unwrap_or(recording.end_ns)) - us(it.began_ns);
+        let keys = key_sets.number(std::slice::from_ref(&it.key));
+        [keys, step_from(&mut began, us(it.began_ns)), took, it.has_succeeded().map_or(-1, i64::from)]
+    });
+    let requests = Columns::of(["keys", "began", "took", "ok"], requests);
+    let mut keys = Table::new();
+    let key_sets =
+        key_sets.items.iter().map(|set| set.iter().map(|key| keys.number(key)).collect()).collect();
+    let events = Events {
+        frame: frame(recording),
         messages,
         steps,
-        kinds: tables.kinds.texts.clone(),
-        whats: tables.whats.texts.clone(),
-        texts: tables.texts.texts.clone(),
+        notes,
+        requests,
+        kinds: kinds.items,
+        whats: whats.items,
+        texts: texts.items,
+        key_sets,
+        rings: recording.rings.iter().map(|(at_ns, it)| ring(*at_ns, it, recording.n, &keys.items)).collect(),
+        keys: keys.items.iter().map(ToString::to_string).collect(),
     };
-    // A `</script>` in a text must not end the element.
-    Ok(serde_json::to_string(&data)?.replace("</", "<\\/").replace("<!--", "<\\u0021--"))
+    serde_json::to_string(&events).expect("events consist of JSON's types")
 }
 
-fn guarantee((guarantee, ruling): (&Guarantee, &Ruling)) -> (String, String, String) {
-    let colour = match ruling {
-        Ruling::Held { .. } => "green",
-        Ruling::Broken { .. } => "red",
-        Ruling::NotChecked { .. } => "",
-    };
-    (guarantee.words().into(), ruling.to_string(), colour.into())
+/// The nodes come first, then the clients, and then the world.
+fn lane_number(recording: &Recording, lane: Lane) -> i64 {
+    i64::from(match lane {
+        Lane::Node(node) => node,
+        Lane::Client(client) => recording.nodes + client,
+        Lane::World => recording.nodes + recording.clients,
+    })
 }
 
-fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
-    let exemptions =
-        report.judgement.exemptions.iter().map(|(it, uses)| format!("{}: {uses} times", it.limit()));
-    let notes = [
-        ("Exemptions used", exemptions.collect()),
-        ("Not checked", report.unchecked_oracles()),
-        ("Faults that never struck", report.missed_faults.clone()),
-    ];
-    notes
-        .into_iter()
-        .filter(|(_, lines)| !lines.is_empty())
-        .map(|(title, lines)| (title.into(), lines))
-        .collect()
+fn holds(step: &Step) -> Option<String> {
+    let Detail::Record(change) = step.detail.as_deref()? else { return None };
+    let hints = if change.hints.is_empty() { "" } else { ", hint for " };
+    Some(format!("{}{hints}{}", change.after.names(), join(&change.hints, " ")))
 }
 
-fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
-    let broken =
-        report.judgement.broken().map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
-    let mut found: Vec<(String, Vec<String>)> = broken.collect();
-    found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
-    for (promise, broken) in report.promises.iter().filter(|(_, broken)| broken.count > 0) {
-        found.push((format!("{promise}: broken {} times", broken.count), broken.examples.clone()));
+fn frame(recording: &Recording) -> Value {
+    let lanes = (0..recording.nodes)
+        .map(Lane::Node)
+        .chain((0..recording.clients).map(Lane::Client))
+        .chain([Lane::World]);
+    let events =
+        (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
+    let faults = recording.faults.iter().zip(events).map(|(it, seq): (_, u64)| {
+        let nodes: Vec<u32> = it.nodes.iter().map(|number| number - 1).collect();
+        json!({ "name": it.name, "text": it.text, "at": us(it.at_ns), "until": us(it.until_ns), "nodes": nodes, "seq": seq })
+    });
+    let downs = recording
+        .downs
+        .iter()
+        .map(|it| json!([it.node, us(it.from_ns), us(it.until_ns.unwrap_or(recording.end_ns))]));
+    let samples = recording
+        .samples
+        .iter()
+        .map(|it| json!([us(it.at_ns), it.hints.iter().sum::<u32>(), it.siblings_max]));
+    json!({
+        "begin": us(recording.begin_ns),
+        "end": us(recording.end_ns),
+        "peace": recording.peace_ns.map_or(-1, us),
+        "nodes": recording.nodes,
+        "lanes": Value::from_iter(lanes.map(|lane| recording.lane_name(lane))),
+        "talks": Value::from_iter(MessagePurpose::ALL.iter().map(|purpose| purpose.name())),
+        "faults": Value::from_iter(faults),
+        "downs": Value::from_iter(downs),
+        "samples": Value::from_iter(samples),
+        "names": Value::from_iter(recording.requests.iter().map(|it| request_name(it.request))),
+    })
+}
+
+fn ring(at_ns: u64, ring: &Ring, n: u8, keys: &[&Key]) -> Value {
+    let lanes = |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| node.0 - 1));
+    let partitions: Vec<_> = keys.iter().map(|key| ring.partition(key.token())).collect();
+    let mut lists = BTreeMap::new();
+    for partition in &partitions {
+        lists.entry(partition.0).or_insert_with(|| {
+            let placement = ring.partition_placement(*partition, n);
+            let homes = placement.homes();
+            let fallbacks = placement.list.fallbacks().iter().copied().filter(|node| !homes.contains(node));
+            json!({ "homes": lanes(&homes), "fallbacks": lanes(&Vec::from_iter(fallbacks.take(FALLBACKS_MAX))) })
+        });
     }
-    let differs = |diverged: &DivergedKey| format!("{}: {}", diverged.key, describe_copies(diverged));
-    found.push(("Replicas differ".into(), report.diverged.iter().map(differs).collect()));
-    found.push(("Unfinished".into(), report.unfinished.clone()));
-    found.retain(|(_, sentences)| !sentences.is_empty());
-    found
+    let partitions = Value::from_iter(partitions.iter().map(|partition| partition.0));
+    json!({ "at": us(at_ns), "owners": lanes(ring.owners()), "partitions": partitions, "lists": lists })
 }

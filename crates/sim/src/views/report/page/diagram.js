@@ -1,307 +1,227 @@
-// Draws the space-time diagram. Time goes to the right, and each client and node has its own lane.
+// Draws the space-time diagram of each run. Time goes to the right, and each client and node has a lane.
 
-const canvas = document.getElementById("diagram");
-const LEFT = 54, AXIS = 18, BAND = 15, LANE = 38, LABELS_MAX = 60, DENSE = 3000;
-const view = { from: 0, to: model.end, width: 100, height: 100 };
-const DASHES = { client: [], replica: [], forward: [9, 3, 2, 3], "anti-entropy": [7, 3], trees: [2, 5], reap: [3, 3], membership: [1, 3] };
-const drawn = { messages: 0, steps: 0 };
-let colours = {};
-let bandRows = 1;
-let laneY = [];
-let stamps = new Int32Array(0);
-let frame = 0;
-// This canvas is a copy of the diagram without the highlighted parts. It makes highlighting fast, because the rest need
-// not be drawn again.
-const base = document.createElement("canvas");
+import { drawArrow, drawArrows, drawRibbons, endsOf, label } from "./arrows.js";
+import { axisOf, LEFT, ticks } from "./axis.js";
+import { byId } from "./dom.js";
+import { box, colour, disc, penOf, shape, triangle, widthOf, write } from "./pen.js";
+import { lowerBound, stepWith } from "./run.js";
+import { inView, moment, state } from "./state.js";
+import { counted, duration, seconds } from "./words.js";
 
-function readColours() {
-  const style = getComputedStyle(document.documentElement);
-  const names = ["ground", "panel", "ink", "faint", "line", "lane", "good", "bad", "mark", "band", "down", "peace"];
-  colours = Object.fromEntries(names.concat(data.talks).map((name) => [name, style.getPropertyValue("--" + name).trim()]));
+/** @import { Sheet } from "./arrows.js" */
+/** @import { Message, Run, Step } from "./run.js" */
+
+const ARROWS_MAX = 400, NODES_MAX = 24, TOP = 22, BOTTOM = 20;
+/** @type {(Sheet & {messages: Message[], steps: Step[]})[]} */
+export const sheets = [];
+
+/** @param {Run} run */
+function messagesInView({ shown }) {
+  const { from, to } = inView(), sentAt = (/** @type {Message} */ it) => it.sent;
+  const near = shown.messages.slice(lowerBound(shown.messages, from - shown.longest, sentAt), lowerBound(shown.messages, to, sentAt));
+  if (state.spans.length === 1) return near.filter((it) => it.heard >= from);
+  /** @param {number} time */
+  const isIn = (time) => state.spans.some((span) => span.from <= time && time <= span.to);
+  return near.filter((it) => isIn(it.sent) && isIn(it.heard));
 }
 
-// Distributes the faults over as few rows as possible without overlaps, and computes the position of each lane.
-function layOut() {
-  const ends = [];
-  for (const fault of data.faults) {
-    const room = (model.end - model.start) / 30;
-    let row = ends.findIndex((end) => end <= fault.at);
-    if (row < 0) row = ends.length;
-    ends[row] = Math.max(fault.until, fault.at + room);
-    fault.row = Math.min(row, 5);
-  }
-  bandRows = Math.max(1, Math.min(ends.length, 6));
-  let y = AXIS + bandRows * BAND + 18;
-  laneY = [];
-  const clients = data.lanes.filter((lane) => lane.startsWith("c")).length;
-  data.drawOrder.forEach((lane) => {
-    const height = data.lanes[lane].startsWith("n") ? LANE : clients > 12 ? 15 : 26;
-    laneY[lane] = y + height / 2;
-    y += height;
-  });
-  view.height = y + 6;
+/** @param {Run} run */
+function stepsInView({ shown: { steps } }) {
+  const parts = state.spans.map(({ from, to }) => steps.slice(lowerBound(steps, from, (it) => it.at), lowerBound(steps, to, (it) => it.at)));
+  return parts.flat();
 }
 
-function prepareCanvas(element, height) {
-  const ratio = window.devicePixelRatio || 1;
-  const width = Math.max(200, element.clientWidth);
-  if (element.width !== Math.round(width * ratio) || element.height !== Math.round(height * ratio)) {
-    element.width = Math.round(width * ratio);
-    element.height = Math.round(height * ratio);
-    element.style.height = height + "px";
-  }
-  const pen = element.getContext("2d");
-  // Reset the clipping and settings of the previous drawing.
-  pen.restore();
-  pen.save();
-  pen.setTransform(ratio, 0, 0, ratio, 0, 0);
-  pen.fillStyle = colours.ground;
-  pen.fillRect(0, 0, width, height);
-  pen.font = '11px system-ui, "DejaVu Sans", sans-serif';
-  pen.textBaseline = "middle";
-  return { pen, width, height };
+/** Returns the homes and fallbacks of the chosen key at the chosen moment. @param {Run} run */
+export function placeOfKey(run) {
+  const ring = run.rings.findLast((it) => it.at <= Math.max(0, moment()));
+  const partition = ring?.partitions[run.keys.indexOf(state.key)];
+  return { ring, partition, ...(partition === undefined ? undefined : ring?.lists[partition]) };
 }
 
-const xOf = (time) => LEFT + ((time - view.from) / (view.to - view.from)) * (view.width - LEFT);
-const timeOf = (x) => view.from + ((x - LEFT) / (view.width - LEFT)) * (view.to - view.from);
-
-// Returns round times that are about 110 pixels apart.
-function ticks() {
-  const wanted = ((view.to - view.from) / (view.width - LEFT)) * 110;
-  const power = 10 ** Math.floor(Math.log10(wanted));
-  const step = [1, 2, 5, 10].map((factor) => factor * power).find((each) => each >= wanted);
-  const found = [];
-  for (let time = Math.ceil(view.from / step) * step; time <= view.to; time += step) found.push(time);
-  return { found, digits: Math.max(0, Math.min(9, 9 - Math.floor(Math.log10(step)))) };
+/**
+ * Returns the rows from top to bottom, each with its lanes. Lanes without a part in the view have none.
+ * @param {Run} run @param {Message[][]} messages @param {Step[][]} steps @param {boolean} hasRibbons
+ */
+function rowsOf(run, messages, steps, hasRibbons) {
+  const activity = new Uint32Array(run.lanes.length), { homes = [] } = placeOfKey(run);
+  messages.forEach((some) => some.forEach(({ from, to }) => ((activity[from] += 1), (activity[to] += 1))));
+  steps.flat().forEach((step) => (activity[step.lane] += 1));
+  const lanes = [...run.lanes.keys()].slice(0, -1), clients = lanes.slice(run.nodes).filter((lane) => activity[lane]);
+  const isIdleShown = !state.key && run.nodes <= 9;
+  let nodes = lanes.slice(0, run.nodes).filter((lane) => activity[lane] || homes.includes(lane) || isIdleShown);
+  if (hasRibbons) nodes = nodes.sort((one, other) => activity[other] - activity[one]).slice(0, NODES_MAX);
+  nodes.sort((one, other) => run.lanes[one].localeCompare(run.lanes[other], "en", { numeric: true }));
+  /** @param {number} lane */
+  const row = (lane) => ({ name: run.lanes[lane], role: homes.includes(lane) ? "home" : "", lanes: [lane] });
+  const areJoined = clients.length > (hasRibbons ? 1 : NODES_MAX / 2);
+  const rows = [...(areJoined ? [{ name: "clients", role: "", lanes: clients }] : clients.map(row)), ...nodes.map(row)];
+  const idle = [[lanes.length - run.nodes - clients.length, "client"], [run.nodes - nodes.length, "node"]];
+  return { rows, folded: idle.filter(([count]) => count).map(([count, noun]) => counted(Number(count), String(noun))).join(" and ") };
 }
 
-function drawDiagram() {
-  const { pen, width, height } = prepareCanvas(canvas, view.height);
-  view.width = width;
-  pen.save();
-  pen.beginPath();
-  pen.rect(LEFT, 0, width - LEFT, height);
-  pen.clip();
-  drawTicks(pen, height);
-  drawFaults(pen, height);
-  drawLanes(pen, width);
-  drawMessages(pen);
-  drawSteps(pen);
-  pen.restore();
-  pen.fillStyle = colours.ink;
-  pen.font = 'bold 12px system-ui, "DejaVu Sans", sans-serif';
-  data.drawOrder.forEach((lane) => pen.fillText(data.lanes[lane], 8, laneY[lane]));
-  base.width = canvas.width;
-  base.height = canvas.height;
-  base.getContext("2d").drawImage(canvas, 0, 0);
-  drawOverlay();
-}
-
-function drawOverlay() {
-  const { pen, width, height } = prepareCanvas(canvas, view.height);
-  pen.drawImage(base, 0, 0, width, height);
-  pen.beginPath();
-  pen.rect(LEFT, 0, width - LEFT, height);
-  pen.clip();
-  drawChosen(pen, height);
-}
-
-function drawTicks(pen, height) {
-  const { found, digits } = ticks();
-  for (const time of found) {
-    const x = xOf(time);
-    pen.strokeStyle = colours.line;
-    pen.lineWidth = 0.5;
+export function drawDiagrams() {
+  const { runs } = state, messages = runs.map(messagesInView), hasRibbons = messages.some((some) => some.length > ARROWS_MAX);
+  const steps = runs.map((run) => (hasRibbons ? [] : stepsInView(run)));
+  const { rows, folded } = rowsOf(runs[0], messages, steps, hasRibbons);
+  const laneHeight = Math.round(Math.max(22, Math.min(runs.length > 1 ? 62 : 90, (runs.length > 1 ? 250 : hasRibbons ? 300 : 400) / rows.length)));
+  const height = TOP + Math.max(1, rows.length) * laneHeight + BOTTOM, y = runs[0].lanes.map(() => 0);
+  rows.forEach((row, index) => row.lanes.forEach((lane) => (y[lane] = TOP + (index + 0.55) * laneHeight)));
+  byId("title-b").hidden = byId("diagram-b").hidden = runs.length === 1;
+  byId("title-a").textContent = runs.length > 1 ? "A · as it ran" : "";
+  sheets.length = 0;
+  runs.forEach((run, index) => {
+    const { pen, width } = penOf(byId(`diagram-${"ab"[index]}`), height);
+    const sheet = { pen, axis: axisOf(width), y, run, taken: [], messages: hasRibbons ? [] : messages[index], steps: steps[index] };
+    for (const { name, role, lanes: [lane] } of rows) {
+      write(pen, name, 0, y[lane] - (role ? 5 : 0), { isBold: true, room: LEFT - 4 });
+      write(pen, role, 0, y[lane] + 7, { name: "faint" });
+      box(pen, "lane", 1, LEFT, y[lane], width - LEFT, 1);
+    }
     pen.beginPath();
-    pen.moveTo(x, AXIS);
-    pen.lineTo(x, height);
-    pen.stroke();
-    pen.fillStyle = colours.faint;
-    // The label is to the right of its line, or to the left if it would not fit on the canvas.
-    const label = seconds(time, digits);
-    const fits = x + 3 + pen.measureText(label).width <= view.width;
-    pen.textAlign = fits ? "left" : "right";
-    pen.fillText(label, fits ? x + 3 : x - 3, AXIS / 2 + 1);
-    pen.textAlign = "left";
-  }
-}
-
-// Draws the faults as shaded bands, with their names above the lanes. A line marks the time at which the last fault
-// ended.
-function drawFaults(pen, height) {
-  const top = AXIS + bandRows * BAND + 4;
-  for (const fault of data.faults) {
-    if (fault.until < view.from || fault.at > view.to) continue;
-    const from = xOf(fault.at), to = Math.max(from + 2, xOf(fault.until));
-    pen.fillStyle = colours.band;
-    pen.globalAlpha = 0.1;
-    const lanes = fault.nodes.length > 0 && fault.nodes.length < 3 ? fault.nodes : [];
-    if (lanes.length === 0) pen.fillRect(from, top, to - from, height - top);
-    lanes.forEach((lane) => pen.fillRect(from, laneY[lane] - LANE / 2, to - from, LANE));
-    const y = AXIS + fault.row * BAND;
-    pen.globalAlpha = 0.22;
-    pen.fillRect(from, y, to - from, BAND - 2);
-    pen.globalAlpha = 1;
-    pen.fillRect(from, y, 2, BAND - 2);
-    label(pen, fault.text, Math.max(from, LEFT) + 5, y + BAND / 2 - 1, colours.ink, nextInRow(fault) - Math.max(from, LEFT) - 8);
-  }
-  if (data.peace >= 0) {
-    const x = xOf(data.peace);
-    pen.strokeStyle = colours.peace;
-    pen.lineWidth = 1.5;
-    pen.setLineDash([6, 4]);
-    pen.beginPath();
-    pen.moveTo(x, AXIS);
-    pen.lineTo(x, height);
-    pen.stroke();
-    pen.setLineDash([]);
-    // This label is below the names of the faults, on the side of the line that has enough room.
-    const wide = pen.measureText("faults cease").width;
-    label(pen, "faults cease", x + wide + 8 > view.width ? x - wide - 5 : x + 5, top + 5, colours.peace, wide + 1);
-  }
-}
-
-function nextInRow(fault) {
-  const later = data.faults.filter((other) => other.row === fault.row && other.at > fault.at).map((other) => xOf(other.at));
-  return Math.min(view.width, ...later);
-}
-
-// Shortens the text to the available width.
-function label(pen, text, x, y, colour, room) {
-  if (room < 14) return;
-  pen.fillStyle = colour;
-  let shown = text;
-  while (shown.length > 1 && pen.measureText(shown).width > room) shown = shown.slice(0, Math.floor(shown.length * 0.8) - 1) + "…";
-  pen.fillText(shown, x, y);
-}
-
-function drawLanes(pen, width) {
-  data.drawOrder.forEach((lane) => {
-    pen.strokeStyle = colours.lane;
-    pen.lineWidth = 1;
-    pen.beginPath();
-    pen.moveTo(LEFT, laneY[lane]);
-    pen.lineTo(width, laneY[lane]);
-    pen.stroke();
+    pen.rect(LEFT - 4, 0, width, height);
+    pen.clip();
+    drawAxis(sheet, height);
+    const marks = marksOfCause(sheet);
+    if (hasRibbons) drawRibbons(sheet, messages[index], laneHeight);
+    drawFaults(sheet, hasRibbons);
+    if (!hasRibbons) drawArrows(sheet, messages[index]);
+    drawSteps(sheet, steps[index]);
+    drawChoice(sheet, height, marks);
+    sheets.push(sheet);
   });
-  for (const [lane, from, to] of data.downs) {
-    const left = xOf(from), right = xOf(to < 0 ? model.end : to);
-    if (right < LEFT || left > width) continue;
-    pen.fillStyle = colours.down;
-    pen.globalAlpha = 0.55;
-    pen.fillRect(left, laneY[lane] - 7, Math.max(2, right - left), 14);
-    pen.globalAlpha = 1;
-    label(pen, "down", Math.max(left, LEFT) + 5, laneY[lane], colours.ink, right - Math.max(left, LEFT) - 8);
-  }
+  const count = counted(messages[0].length, "message");
+  const what = hasRibbons
+    ? `Each ribbon shows how many messages its lane sent; lost ones are hatched. Of ${count} in view, arrows appear when you zoom in to ${ARROWS_MAX}.`
+    : runs.length > 1 ? "Grey messages are the same in both runs. Thick ones differ." : `${count} in view. A square is an update of a record, and ✗ a message that nobody got.`;
+  byId("caption").textContent = what + (folded && ` Folded: ${folded} with ${hasRibbons ? "the least" : "no"} part in this.`);
 }
 
-// The messages come in the order in which they were sent.
-function* visibleMessages() {
-  const first = lowerBound(model.messages, view.from - model.longest, sentTime);
-  for (let at = first; at < model.messages.length; at += 1) {
-    const message = data.messages[model.messages[at]];
-    if (message[MESSAGE.sent] > view.to) return;
-    if (message[MESSAGE.fate] === FATE.heard && message[MESSAGE.heard] < view.from) continue;
-    yield model.messages[at];
-  }
-}
-
-// The line of a message that never arrived is short.
-function ends(message) {
-  const x0 = xOf(message[MESSAGE.sent]), y0 = laneY[message[MESSAGE.from]], y1 = laneY[message[MESSAGE.to]];
-  if (message[MESSAGE.heard] >= 0) return [x0, y0, xOf(message[MESSAGE.heard]), y1];
-  return [x0, y0, x0 + 14, y0 + (y1 - y0) * 0.4];
-}
-
-// If there are many messages, one line for each pair of lanes and every few pixels is enough. Returns a function that
-// tells whether a message can be omitted.
-function thinning() {
-  const first = lowerBound(model.messages, view.from - model.longest, sentTime);
-  const count = lowerBound(model.messages, view.to, sentTime) - first;
-  const grain = count > 60000 ? 8 : count > 15000 ? 4 : 1, lanes = data.lanes.length;
-  const columns = Math.ceil(view.width / grain) + 2;
-  const size = lanes * lanes * columns;
-  if (size > 12e6) return () => false;
-  if (stamps.length !== size) stamps = new Int32Array(size);
-  frame += 1;
-  return (message, x0, x1) => {
-    if (x0 < 0 || x1 - x0 > 3 * grain) return false;
-    const stamp = (message[MESSAGE.from] * lanes + message[MESSAGE.to]) * columns + Math.min(columns - 1, Math.round(x0 / grain));
-    const isSeen = stamps[stamp] === frame;
-    stamps[stamp] = frame;
-    return isSeen;
-  };
-}
-
-function drawMessages(pen) {
-  const isSeen = thinning();
-  const paths = data.talks.map(() => ({ lines: new Path2D(), heads: new Path2D() }));
-  const lost = new Path2D();
-  const labels = [];
-  drawn.messages = 0;
-  for (const index of visibleMessages()) {
-    const message = data.messages[index];
-    const [x0, y0, x1, y1] = ends(message);
-    if (isSeen(message, x0, x1)) continue;
-    drawn.messages += 1;
-    const path = paths[message[MESSAGE.talk]];
-    path.lines.moveTo(x0, y0);
-    path.lines.lineTo(x1, y1);
-    if (message[MESSAGE.fate] === FATE.heard) head(path.heads, x0, y0, x1, y1); else cross(lost, x1, y1);
-    if (labels.length <= LABELS_MAX) labels.push([message, x0, y0, x1, y1]);
-  }
-  const isDense = drawn.messages > DENSE;
-  paths.forEach(({ lines, heads }, talk) => {
-    const name = data.talks[talk];
-    pen.strokeStyle = pen.fillStyle = colours[name];
-    pen.lineWidth = isDense ? 0.7 : 1.2;
-    pen.globalAlpha = isDense ? 0.35 : 0.9;
-    pen.setLineDash(isDense ? [] : DASHES[name] || []);
-    pen.stroke(lines);
-    pen.setLineDash([]);
-    if (!isDense) pen.fill(heads);
+/** @param {Sheet} sheet @param {number} height */
+function drawAxis({ pen, axis, run }, height) {
+  axis.parts.forEach((part, index) => {
+    const { times, digits } = ticks(part), before = axis.parts[index - 1];
+    let free = part.left - 4;
+    for (const time of times) {
+      const x = axis.x(time), words = seconds(time, digits), width = widthOf(pen, words);
+      const left = Math.max(part.left, Math.min(x - width / 2, part.right - width));
+      box(pen, "line", 1, x, TOP - 5, 0.7, height - TOP - BOTTOM + 5);
+      if (left > free) write(pen, words, left, 9, { name: "faint" });
+      free = left + width + 8;
+    }
+    if (!before) return;
+    box(pen, "ground", 1, before.right + 6, TOP - 5, part.left - before.right - 12, height - TOP - BOTTOM + 5);
+    [before.right + 6, part.left - 6].forEach((x) => {
+      for (let y = TOP - 5; y < height - BOTTOM; y += 6) box(pen, "lane", 1, x + (y % 12 < 6 ? 0 : 1.5), y, 1, 5);
+    });
+    write(pen, `${duration(part.from - before.to)} later`, (before.right + part.left) / 2, height - 9, { name: "faint", align: "center" });
   });
-  pen.globalAlpha = isDense ? 0.5 : 1;
-  pen.strokeStyle = colours.bad;
-  pen.lineWidth = isDense ? 0.8 : 1.5;
-  pen.stroke(lost);
-  pen.globalAlpha = 1;
-  if (labels.length <= LABELS_MAX) drawLabels(pen, labels);
-}
-
-function head(path, x0, y0, x1, y1) {
-  const length = Math.hypot(x1 - x0, y1 - y0) || 1;
-  const dx = (x1 - x0) / length, dy = (y1 - y0) / length;
-  path.moveTo(x1, y1);
-  path.lineTo(x1 - 8 * dx + 3 * dy, y1 - 8 * dy - 3 * dx);
-  path.lineTo(x1 - 8 * dx - 3 * dy, y1 - 8 * dy + 3 * dx);
-  path.closePath();
-}
-
-function cross(path, x, y) {
-  path.moveTo(x - 3.5, y - 3.5);
-  path.lineTo(x + 3.5, y + 3.5);
-  path.moveTo(x - 3.5, y + 3.5);
-  path.lineTo(x + 3.5, y - 3.5);
-}
-
-// Writes a short text next to each line, if there is enough room.
-function drawLabels(pen, messages) {
-  const taken = [];
-  for (const [message, x0, y0, x1, y1] of messages) {
-    if (x1 - x0 < 24 && Math.abs(y1 - y0) < 24) continue;
-    const text = `${data.kinds[message[MESSAGE.kind]]} ${data.texts[message[MESSAGE.text]]}`.trim();
-    const shown = text.length > 26 ? text.slice(0, 25) + "…" : text;
-    const width = pen.measureText(shown).width + 4;
-    const isFree = ([x, y]) => x >= LEFT && taken.every(([left, top, wide]) => x + width < left || left + wide < x || Math.abs(y - top) > 13);
-    const place = [0.35, 0.5, 0.65, 0.2, 0.8].map((part) => [x0 + (x1 - x0) * part + 5, y0 + (y1 - y0) * part]).find(isFree);
-    if (!place) continue;
-    taken.push([...place, width]);
-    pen.fillStyle = colours.ground;
-    pen.globalAlpha = 0.8;
-    pen.fillRect(place[0] - 2, place[1] - 7, width, 14);
-    pen.globalAlpha = 1;
-    pen.fillStyle = colours[data.talks[message[MESSAGE.talk]]];
-    pen.fillText(shown, place[0], place[1]);
+  if (run.peace >= 0 && axis.parts.length === 1) {
+    box(pen, "good", 1, axis.x(run.peace), TOP - 5, 1, height - TOP);
+    write(pen, "faults end", axis.x(run.peace) - 4, height - 9, { name: "good", align: "right" });
   }
+}
+
+/** @param {Sheet} sheet @param {boolean} hasRibbons */
+function drawFaults(sheet, hasRibbons) {
+  const { pen, axis, y, run } = sheet;
+  for (const [lane, from, to] of run.downs.filter(([lane]) => y[lane])) {
+    const left = Math.max(LEFT, axis.x(from)), right = Math.min(axis.width, axis.x(to));
+    if (right < left) continue;
+    box(pen, "line", 1, left, y[lane] - 7, Math.max(2, right - left), 14);
+    write(pen, "down", left + 9, y[lane], { name: "faint", room: right - left > 44 ? 44 : 0 });
+  }
+  for (const fault of run.faults.filter(({ at }) => axis.parts.some((part) => part.from <= at && at <= part.to))) {
+    const x = axis.x(fault.at), places = placesOfFault(sheet, fault.nodes);
+    places.forEach((place) => triangle(pen, x, place, 6));
+    if (!hasRibbons) label(sheet, fault.name, [[x + 6, places[0] + 17], [x + 6, places[0] - 17]], "bad");
+  }
+}
+
+/** @param {Sheet} sheet @param {number[]} nodes */
+function placesOfFault({ y }, nodes) {
+  const places = nodes.map((lane) => y[lane]).filter(Boolean);
+  return places.length ? places : [TOP + 2];
+}
+
+/** @param {Sheet} sheet @param {Step} step */
+export function pointOf(sheet, step) {
+  const fault = step.what === "fault" ? sheet.run.faults.find((it) => it.seq === step.seq) : undefined;
+  return [sheet.axis.x(step.at), sheet.y[step.lane] || placesOfFault(sheet, fault?.nodes ?? [])[0]];
+}
+
+/** @param {Sheet} sheet @param {Step[]} steps */
+function drawSteps(sheet, steps) {
+  let last = "";
+  for (const step of steps.filter((it) => !it.message && sheet.y[it.lane])) {
+    const [x, y] = pointOf(sheet, step), place = `${Math.round(x)} ${y} ${step.what}`;
+    const name = step.what === "broken" || step.what === "down" ? "bad" : step.what === "up" ? "good" : "ink";
+    if (place === last) continue;
+    last = place;
+    if (step.what === "store") box(sheet.pen, name, 1, x - 3, y - 2.5, 6, 6);
+    else shape(sheet.pen, name === "ink" ? "lane" : name, [[x - 3.5, y + 0.5], [x, y + 4], [x + 3.5, y + 0.5], [x, y - 3]]);
+  }
+}
+
+/** Returns the numbers of the cause with their places, which no label may cover. @param {Sheet} sheet */
+function marksOfCause(sheet) {
+  /** @type {{number: number, x: number, y: number, isFault: boolean}[]} */
+  const marks = [];
+  sheet.run.cause?.sentences.forEach((sentence, index) => {
+    const step = stepWith(sheet.run, sentence.event);
+    if (!step || !sheet.axis.parts.some((part) => part.from <= step.at && step.at <= part.to)) return;
+    let [x, y] = pointOf(sheet, step);
+    while (marks.some((mark) => Math.hypot(mark.x - x, mark.y - y) < 17)) y += 18;
+    marks.push({ number: index + 1, x, y, isFault: step.what === "fault" });
+    sheet.taken.push([x - 9, y, 18]);
+  });
+  return marks;
+}
+
+/** @param {Sheet} sheet @param {number} height @param {ReturnType<typeof marksOfCause>} marks */
+function drawChoice(sheet, height, marks) {
+  const { pen, axis, run, y } = sheet, own = state.chosen?.run === run ? state.chosen.step : undefined;
+  if (state.firstDifference >= 0) {
+    const x = axis.x(state.firstDifference);
+    for (let top = TOP - 5; top < height - BOTTOM; top += 5) box(pen, "ink", 1, x - 0.7, top, 1.5, 2.5);
+    if (x > LEFT - 4 && x < axis.width) {
+      const middle = Math.max(LEFT + 52, Math.min(x, axis.width - 56));
+      box(pen, "ink", 1, middle - 56, height - BOTTOM + 2, 112, 16);
+      write(pen, "first difference", middle, height - BOTTOM + 10, { name: "ground", align: "center", isBold: true });
+    }
+  }
+  if (state.chosen) box(pen, "mark", 0.7, axis.x(state.chosen.step.at) - 0.5, TOP - 5, 1, height - TOP - BOTTOM + 5);
+  for (const message of [own?.message, state.hovered]) {
+    const isOwn = message && run.all.messages[lowerBound(run.all.messages, message.sent, (it) => it.sent)]?.sent === message.sent;
+    if (isOwn && y[message.from] && y[message.to]) drawArrow(sheet, message, { name: "mark", dashes: [], width: 2.6 });
+  }
+  if (own) {
+    const [x, place] = pointOf(sheet, own);
+    [pen.strokeStyle, pen.lineWidth] = [colour("mark"), 2];
+    pen.beginPath();
+    pen.arc(x, place, 12.5, 0, 7);
+    pen.stroke();
+  }
+  for (const mark of marks) {
+    if (mark.isFault) triangle(pen, mark.x, mark.y - 2, 12);
+    else disc(pen, "ink", mark.x, mark.y, 9.5);
+    write(pen, String(mark.number), mark.x, mark.y + 1, { name: "ground", align: "center", isBold: true });
+  }
+}
+
+/**
+ * Returns the event at a point, or else the sending of the message that passes it.
+ * @param {(typeof sheets)[number]} sheet @param {number} x @param {number} y
+ */
+export function stepAt(sheet, x, y) {
+  /** @param {Step} step */
+  const toStep = (step) => Math.hypot(pointOf(sheet, step)[0] - x, pointOf(sheet, step)[1] - y) - (step.message ? 0 : 1);
+  /** @param {Message} message */
+  function toLine(message) {
+    const [x0, y0, x1, y1] = endsOf(sheet, message), dx = x1 - x0, dy = y1 - y0;
+    const along = Math.max(0, Math.min(1, ((x - x0) * dx + (y - y0) * dy) / (dx * dx + dy * dy || 1)));
+    return Math.hypot(x - x0 - along * dx, y - y0 - along * dy);
+  }
+  /** @template T @param {T[]} items @param {(item: T) => number} distance @returns {T | undefined} */
+  const nearest = (items, distance) => items.filter((it) => distance(it) < 6).sort((one, other) => distance(one) - distance(other))[0];
+  return nearest(sheet.steps, toStep) ?? nearest(sheet.messages, toLine)?.steps[0];
 }

@@ -1,194 +1,165 @@
-// Handles the keyboard, the pointer and the buttons.
+// Handles the keyboard, the pointer and the controls.
 
-let wanted = 0, isStale = true;
-function draw() {
-  isStale = false;
-  drawDiagram();
-  drawOverview();
-  drawCharts();
-}
-function onFrame() {
-  wanted = 0;
-  if (isStale) draw(); else drawOverlay();
-}
-// Draws everything again with the next frame. `redrawOverlay` only draws the highlighted parts.
-function redraw() {
-  isStale = true;
-  redrawOverlay();
-}
-function redrawOverlay() {
-  if (!wanted) wanted = requestAnimationFrame(onFrame);
-}
+import { DASHES } from "./arrows.js";
+import { factsOf } from "./details.js";
+import { sheets, stepAt } from "./diagram.js";
+import { button, byId, definitions, element, field } from "./dom.js";
+import { choose, chooseKey, chooseSentence, find, fit, follow, go, nextDifference, show, showCause, spanAt, zoom, zoomToChosen } from "./moves.js";
+import { forgetColours } from "./pen.js";
+import { stepWith } from "./run.js";
+import { changed, select, state } from "./state.js";
+import { faultAt, stripAxis } from "./strip.js";
+import { moveHere, save, takeAway, undo } from "./what_if.js";
+import { seconds } from "./words.js";
 
-// Shows a part of the run. It stays within the run, and is at least one microsecond long.
-function show(from, to) {
-  const width = Math.max(1e3, Math.min(model.end * 1.02, to - from));
-  view.from = Math.max(-model.end * 0.01, Math.min(from, model.end * 1.01 - width));
-  view.to = view.from + width;
-  redraw();
-}
-function zoom(factor, around = (view.from + view.to) / 2) {
-  show(around - (around - view.from) * factor, around + (view.to - around) * factor);
-}
-const edge = (model.end - model.start) * 0.01;
-const fit = () => show(model.start - edge, model.end + edge);
+/** @typedef {[key: string, words: string, action: (event: KeyboardEvent) => unknown]} Shortcut */
 
-function pick(step, center) {
-  chosen.step = step;
-  if (step >= 0) {
-    const at = stepTime(step), width = view.to - view.from;
-    if (center || at < view.from + width * 0.05 || at > view.to - width * 0.05) show(at - width / 2, at + width / 2);
-  }
-  showDetails();
-  redrawOverlay();
-}
+/** @param {1 | -1} by @param {KeyboardEvent} event */
+const stepOn = (by, event) => go(by, (step) => !event.shiftKey || step.lane === (state.chosen?.step.lane ?? step.lane));
 
-// Selects the next or the previous event. If `lane` is given, selects one in the same lane.
-function go(by, lane) {
-  if (model.steps.length === 0) return;
-  let place = chosen.step < 0 ? lowerBound(model.steps, view.from, stepTime) - (by > 0 ? 1 : 0) : lowerBound(model.steps, chosen.step, (index) => index);
-  if (by > 0 && chosen.step >= 0 && model.steps[place] !== chosen.step) place -= 1;
-  do place += by; while (lane !== undefined && model.steps[place] !== undefined && data.steps[model.steps[place]][STEP.lane] !== lane);
-  if (model.steps[place] !== undefined) pick(model.steps[place]);
-}
+/** @param {KeyboardEvent} event */
+const nextFault = (event) => go(event.shiftKey ? -1 : 1, (step) => step.what === "fault") || (choose(state.runs[0], stepWith(state.runs[0], state.runs[0].faults[0]?.seq)));
 
-// Selects the event at the other end of the selected event's message.
-function follow() {
-  if (chosen.step < 0) return;
-  const ends = stepsOfMessage.get(data.steps[chosen.step][STEP.message]) || [];
-  const next = ends[(ends.indexOf(chosen.step) + 1) % ends.length];
-  if (next !== undefined) pick(next);
-}
+const openHelp = () => /** @type {HTMLDialogElement} */ (byId("shortcuts")).showModal();
 
-function filter(key) {
-  choose(key);
-  document.getElementById("key").value = key < 0 ? "" : data.keys[key];
-  if (chosen.step >= 0 && !stepIsShown(data.steps[chosen.step])) chosen.step = -1;
-  showDetails();
-  redraw();
-}
+/** @type {Shortcut[]} */
+const SHORTCUTS = [
+  ["j", "the next sentence of the cause", () => chooseSentence(state.sentence + 1)],
+  ["k", "the sentence before", () => chooseSentence(Math.max(0, state.sentence - 1))],
+  ["c", "the whole cause", showCause],
+  ["f", "the next fault; with Shift, the one before", nextFault],
+  ["ArrowRight", "the next event; with Shift, in the same lane", (event) => stepOn(1, event)],
+  ["ArrowLeft", "the event before", (event) => stepOn(-1, event)],
+  ["Enter", "the other end of the message", follow],
+  ["o", "only the key of this event", () => chooseKey(state.chosen?.step.keys[0] ?? "")],
+  ["/", "find a write or a request", () => field("find").select()],
+  ["z", "zoom to this event", zoomToChosen],
+  ["+", "zoom in; the wheel does too, and dragging moves", () => zoom(0.5)],
+  ["-", "zoom out", () => zoom(2)],
+  ["0", "the whole run", fit],
+  ["Escape", "let go of the event, and then of the key", () => (state.chosen ? choose(state.runs[0], undefined) : chooseKey(""))],
+  ["?", "this list", openHelp],
+];
 
-// Selects the event that is closest to `time`. If `key` is given, shows only events of that key.
-function goTo(time, key) {
-  if (key >= 0) filter(key);
-  const width = Math.min(view.to - view.from, 0.1e9);
-  show(time - width / 2, time + width / 2);
-  const after = lowerBound(model.steps, time, stepTime);
-  const near = [after - 1, after].map((place) => model.steps[place]).filter((index) => index !== undefined);
-  near.sort((one, other) => Math.abs(stepTime(one) - time) - Math.abs(stepTime(other) - time));
-  if (near.length) pick(near[0]);
-}
+/** @type {Shortcut[]} */
+const OF_EXPLORER = [
+  ["x", "take the chosen fault away", takeAway],
+  ["m", "move it to the chosen moment", moveHere],
+  ["n", "crash, pause or cut off a node then", () => byId("node").focus()],
+  ["d", "the next difference between the runs", nextDifference],
+  ["u", "undo the last change", undo],
+  ["s", "save the changed run as a scenario", save],
+];
 
-const KEYS = {
-  ArrowLeft: (event) => go(-1, event.shiftKey && chosen.step >= 0 ? data.steps[chosen.step][STEP.lane] : undefined),
-  ArrowRight: (event) => go(1, event.shiftKey && chosen.step >= 0 ? data.steps[chosen.step][STEP.lane] : undefined),
-  Home: () => pick(model.steps[0] ?? -1),
-  End: () => pick(model.steps.at(-1) ?? -1),
-  Enter: follow,
-  "+": () => zoom(0.5, chosenTime()),
-  "=": () => zoom(0.5, chosenTime()),
-  "-": () => zoom(2, chosenTime()),
-  0: fit,
-  k: () => chosen.step >= 0 && data.steps[chosen.step][STEP.keys] >= 0 && filter(data.steps[chosen.step][STEP.keys]),
-  z: () => { const at = chosenTime(); show(at - 5e6, at + 5e6); },
-  Escape: () => { if (chosen.step >= 0) pick(-1); else filter(-1); },
-};
-const chosenTime = () => (chosen.step >= 0 ? stepTime(chosen.step) : (view.from + view.to) / 2);
-
-function listen() {
+/** @param {boolean} isExplorer */
+export function listen(isExplorer) {
+  const shortcuts = isExplorer ? [...SHORTCUTS, ...OF_EXPLORER] : SHORTCUTS, dialog = /** @type {HTMLDialogElement} */ (byId("shortcuts"));
+  /** @param {string} key */
+  const nameOf = (key) => element("kbd", {}, { ArrowRight: "→", ArrowLeft: "←" }[key] ?? (key.length === 1 ? key.toUpperCase() : key));
+  dialog.append(definitions(shortcuts.map(([key, words]) => [nameOf(key), words])), button(() => dialog.close(), {}, "Close"));
   addEventListener("keydown", (event) => {
-    const isTyping = event.target instanceof HTMLInputElement && event.target.type !== "checkbox";
-    const isButton = event.target instanceof HTMLButtonElement && event.key === "Enter";
-    const act = KEYS[event.key.length === 1 ? event.key.toLowerCase() : event.key];
-    if (isTyping || isButton || !act || event.ctrlKey || event.metaKey || event.altKey) return;
-    event.preventDefault();
-    act(event);
+    const target = /** @type {HTMLElement} */ (event.target), isTyping = target.matches("input:not([type=checkbox])");
+    if (event.key === "Escape" && (isTyping || target.matches("select"))) return target.blur();
+    const isOfControl = isTyping || (target.matches("select") && /^Arrow|^Enter|^[n\d]$/.test(event.key)) || (event.key === "Enter" && target.matches("button, summary"));
+    if (event.ctrlKey || event.metaKey || event.altKey || dialog.open || isOfControl) return;
+    const shortcut = shortcuts.find(([key]) => key.toLowerCase() === (event.key === "=" ? "+" : event.key.toLowerCase()));
+    if (shortcut) event.preventDefault();
+    shortcut?.[2](event);
   });
+  const actions = { back: () => go(-1), forth: () => go(1), in: () => zoom(0.5), out: () => zoom(2), fit, help: openHelp, theme: switchTheme };
+  Object.entries(actions).forEach(([id, action]) => (byId(id).onclick = action));
+  listenToFields();
+  listenToStrip();
+  ["a", "b"].forEach((name, index) => listenToDiagram(byId(`diagram-${name}`), index));
+  addEventListener("resize", changed);
+  matchMedia("(prefers-color-scheme: dark)").onchange = () => (forgetColours(), changed());
+}
+
+function switchTheme() {
+  const { dataset } = document.documentElement;
+  const isDark = dataset.theme ? dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
+  dataset.theme = isDark ? "light" : "dark";
+  forgetColours();
+  changed();
+}
+
+function listenToFields() {
+  const [run] = state.runs, key = field("key"), word = field("find");
+  /** @param {HTMLInputElement} input @param {string} problem */
+  const refuse = (input, problem) => (input.setCustomValidity(problem), input.reportValidity());
+  const keys = [...run.keys].sort(new Intl.Collator("en", { numeric: true }).compare);
+  byId("keys").append(...keys.slice(0, 2000).map((value) => element("option", { value })));
+  key.onchange = () => {
+    const found = keys.find((it) => it === key.value) ?? keys.find((it) => it.endsWith(`/${key.value}`));
+    if (refuse(key, key.value && !found ? "The run has no such key." : "")) chooseKey(found ?? "");
+  };
+  word.onkeydown = (event) => {
+    if (event.key === "Enter" && word.value.trim()) refuse(word, find(word.value.trim()) ? "" : "No event names this.");
+  };
+  [key, word].forEach((input) => (input.oninput = () => input.setCustomValidity("")));
+  const used = new Set(run.all.messages.map((message) => message.talk));
+  for (const talk of run.talks.filter((it) => used.has(it))) {
+    const check = /** @type {HTMLInputElement} */ (element("input", { type: "checkbox", id: `talk-${talk}` }));
+    check.onchange = () => (state.hiddenTalks[check.checked ? "delete" : "add"](talk), select());
+    const line = document.createElementNS("http://www.w3.org/2000/svg", "svg"), path = document.createElementNS(line.namespaceURI, "path");
+    Object.entries({ d: "M0 4H22", stroke: `var(--${talk})`, "stroke-width": "2", "stroke-dasharray": DASHES[talk].join(" ") }).forEach(([name, value]) => path.setAttribute(name, value));
+    Object.entries({ width: "24", height: "8" }).forEach(([name, value]) => line.setAttribute(name, value));
+    line.append(path);
+    byId("talks").append(element("label", {}, check, line, { trees: "Merkle trees", membership: "gossip", reap: "reaping" }[talk] ?? talk));
+  }
+}
+
+export function showFilters() {
+  if (document.activeElement !== byId("key")) field("key").value = state.key;
+  byId("talks").querySelectorAll("input").forEach((check) => (check.checked = !state.hiddenTalks.has(check.id.slice("talk-".length))));
+}
+
+/** @param {string} words @param {PointerEvent} event */
+function showTip(words, { clientX, clientY }) {
+  const tip = byId("tip");
+  [tip.hidden, tip.textContent] = [!words, words];
+  tip.style.left = `${Math.max(4, Math.min(innerWidth - tip.offsetWidth - 8, clientX + 14))}px`;
+  tip.style.top = `${clientY + 16 + tip.offsetHeight > innerHeight ? clientY - tip.offsetHeight - 10 : clientY + 16}px`;
+}
+
+function listenToStrip() {
+  const strip = byId("strip");
+  strip.onpointerleave = (event) => showTip("", event);
+  strip.onpointerdown = strip.onpointermove = (event) => {
+    const { run, fault } = faultAt(event.offsetX, event.offsetY) ?? {}, time = stripAxis().time(event.offsetX), { from, to } = spanAt(time);
+    showTip(fault ? `${seconds(fault.at)}: ${fault.name}\n${fault.text}` : "", event);
+    if (run && fault && event.type === "pointerdown") choose(run, stepWith(run, fault.seq));
+    else if (event.buttons && !fault) show(time - (to - from) / 2, time + (to - from) / 2);
+  };
+}
+
+/** @param {HTMLElement} canvas @param {number} index */
+function listenToDiagram(canvas, index) {
+  /** @type {{x: number, from: number, to: number, hasMoved: boolean} | undefined} */
+  let drag;
+  canvas.onpointerdown = (event) => {
+    drag = { x: event.offsetX, ...spanAt(sheets[index].axis.time(event.offsetX)), hasMoved: false };
+    canvas.setPointerCapture(event.pointerId);
+  };
+  canvas.onpointermove = (event) => {
+    const sheet = sheets[index], step = drag ? undefined : stepAt(sheet, event.offsetX, event.offsetY);
+    showTip(step ? [seconds(step.at, 6), ...step.keys.slice(0, 4), ...factsOf(sheet.run, step).map((fact) => fact.join(" "))].join("\n") : "", event);
+    if (step?.message !== state.hovered) changed();
+    state.hovered = step?.message;
+    if (!drag || !(drag.hasMoved ||= Math.abs(event.offsetX - drag.x) > 3)) return;
+    const by = ((drag.x - event.offsetX) / canvas.clientWidth) * (drag.to - drag.from);
+    show(drag.from + by, drag.to + by);
+  };
+  canvas.onpointerup = (event) => {
+    if (drag && !drag.hasMoved) choose(sheets[index].run, stepAt(sheets[index], event.offsetX, event.offsetY));
+    drag = undefined;
+  };
+  canvas.onpointercancel = canvas.onpointerleave = (event) => ((drag = undefined), showTip("", event));
   canvas.addEventListener("wheel", (event) => {
     event.preventDefault();
-    const amount = event.deltaY || event.deltaX;
-    if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
-      const by = ((view.to - view.from) * amount) / 1000;
-      show(view.from + by, view.to + by);
-    } else zoom(Math.exp(amount / 400), timeOf(event.offsetX));
+    const time = sheets[index].axis.time(event.offsetX), { from, to } = spanAt(time);
+    const by = ((event.shiftKey ? event.deltaX || event.deltaY : event.deltaX) / canvas.clientWidth) * (to - from);
+    if (by) show(from + by, to + by);
+    else zoom(1.002 ** event.deltaY, time);
   }, { passive: false });
-  listenToPointer();
-  const key = document.getElementById("key");
-  key.addEventListener("input", () => {
-    const index = data.keys.indexOf(key.value);
-    if (index >= 0 || key.value === "") filter(index);
-  });
-  const overview = document.getElementById("overview");
-  overview.addEventListener("click", (event) => {
-    const at = ((event.offsetX - LEFT) / (overview.clientWidth - LEFT)) * model.end, half = (view.to - view.from) / 2;
-    show(at - half, at + half);
-  });
-  Object.entries({ back: () => go(-1), forth: () => go(1), in: KEYS["+"], out: KEYS["-"], fit }).forEach(([id, act]) => (document.getElementById(id).onclick = act));
-  document.getElementById("theme").onclick = () => {
-    const root = document.documentElement;
-    const isDark = root.dataset.theme ? root.dataset.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
-    root.dataset.theme = isDark ? "light" : "dark";
-    recolour();
-  };
-  matchMedia("(prefers-color-scheme: dark)").addEventListener("change", recolour);
-  new ResizeObserver(redraw).observe(document.getElementById("pictures"));
-}
-
-function listenToPointer() {
-  let drag;
-  canvas.addEventListener("pointerdown", (event) => {
-    drag = { x: event.offsetX, from: view.from, to: view.to, moved: false };
-    canvas.setPointerCapture(event.pointerId);
-  });
-  canvas.addEventListener("pointermove", (event) => {
-    if (drag && event.buttons) {
-      const by = ((drag.x - event.offsetX) / (view.width - LEFT)) * (drag.to - drag.from);
-      drag.moved ||= Math.abs(drag.x - event.offsetX) > 3;
-      canvas.classList.toggle("dragged", drag.moved);
-      if (drag.moved) show(drag.from + by, drag.to + by);
-      return;
-    }
-    Object.assign(hovered, find(event.offsetX, event.offsetY));
-    showTip(event.clientX, event.clientY);
-    redrawOverlay();
-  });
-  canvas.addEventListener("pointerup", (event) => {
-    canvas.classList.remove("dragged");
-    if (drag && !drag.moved) {
-      const found = find(event.offsetX, event.offsetY);
-      const ofMessage = found.message >= 0 ? (stepsOfMessage.get(found.message) || [-1]).at(-1) : -1;
-      pick(found.step >= 0 ? found.step : ofMessage);
-    }
-    drag = undefined;
-  });
-  canvas.addEventListener("pointerleave", () => {
-    hovered.step = hovered.message = -1;
-    tip.hidden = true;
-    redrawOverlay();
-  });
-}
-
-// Creates a checkbox for each kind of conversation in the run, with its colour and line style.
-function showTalks() {
-  const used = new Set(data.messages.map((message) => message[MESSAGE.talk]));
-  document.getElementById("talks").replaceChildren(...[...used].sort().map((talk) => {
-    const name = data.talks[talk];
-    const box = element("input", { type: "checkbox", id: "talk-" + name });
-    box.checked = model.talks.has(talk);
-    box.onchange = () => {
-      if (box.checked) model.talks.add(talk); else model.talks.delete(talk);
-      filter(model.key);
-    };
-    const line = `<svg width="26" height="8" aria-hidden="true"><line x1="0" y1="4" x2="26" y2="4" stroke="var(--${name})" stroke-width="2" stroke-dasharray="${(DASHES[name] || []).join(" ")}"/></svg>`;
-    const label = element("label", { for: "talk-" + name });
-    label.innerHTML = line;
-    label.prepend(box);
-    label.append(" " + name);
-    return label;
-  }));
-}
-
-function recolour() {
-  readColours();
-  redraw();
 }

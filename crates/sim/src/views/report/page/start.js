@@ -1,104 +1,63 @@
-// Starts the page. With `#selftest` in the address, the page also tests its own functions and reports the result.
+// Starts the page, and keeps its address in step with what is shown.
 
-const errors = [];
-addEventListener("error", (event) => errors.push(event.message));
+import { createCharts, drawCharts } from "./charts.js";
+import { showDetails } from "./details.js";
+import { drawDiagrams } from "./diagram.js";
+import { byId } from "./dom.js";
+import { listen, showFilters } from "./input.js";
+import { choose, chooseKey, chooseSentence, fit, show, zoomToChosen } from "./moves.js";
+import { inflate, lowerBound, stepWith, unpack } from "./run.js";
+import { inView, render, state, views } from "./state.js";
+import { drawStrip } from "./strip.js";
+import { showWhatIf, startExplorer } from "./what_if.js";
+import { markSentence, showHead, showWhy } from "./why.js";
 
-function start() {
-  document.querySelectorAll("canvas[height]").forEach((each) => each.setAttribute("data-height", each.getAttribute("height")));
-  // Gossip, probes and hash trees produce constant traffic that is rarely of interest, so they are hidden at first.
-  const seldom = ["membership", "trees"].map((name) => data.talks.indexOf(name));
-  if (data.messages.some((message) => !seldom.includes(message[MESSAGE.talk]))) seldom.forEach((talk) => model.talks.delete(talk));
-  readColours();
-  layOut();
-  choose(-1);
-  showHeader();
-  showVerdicts();
-  showDetails();
-  showTalks();
-  listen();
-  view.from = model.start - edge;
-  view.to = model.end + edge;
-  draw();
-  const asked = new URLSearchParams(location.hash.slice(1));
-  if (asked.has("key")) filter(data.keys.indexOf(asked.get("key")));
-  if (asked.has("at")) goTo(Number(asked.get("at")) * 1e9, -1);
-  if (asked.has("width")) show(chosenTime() - Number(asked.get("width")) * 5e8, chosenTime() + Number(asked.get("width")) * 5e8);
-  if (asked.has("theme")) { document.documentElement.dataset.theme = asked.get("theme"); recolour(); }
-  if (asked.has("selftest")) selfTest();
+function readAddress() {
+  const asked = new URLSearchParams(location.hash.slice(1)), [run] = state.runs;
+  /** @param {string} name */
+  const time = (name) => (asked.has(name) ? Number(asked.get(name)) * 1e6 : NaN);
+  if (asked.has("theme")) document.documentElement.dataset.theme = asked.get("theme") ?? "";
+  if (!["key", "event", "at"].some((name) => asked.has(name))) return chooseSentence(Math.max(0, Number(asked.get("why")) - 1 || 0));
+  chooseKey(run.keys.find((key) => key === asked.get("key")) ?? "");
+  const { steps } = run.shown, at = time("at"), half = (time("width") || 1e5) / 2;
+  choose(run, asked.has("event") ? stepWith(run, Number(asked.get("event"))) : steps[at >= 0 ? lowerBound(steps, at, (it) => it.at) : -1]);
+  if (Number.isFinite(at) && Number.isFinite(half)) show(at - half, at + half);
+  else zoomToChosen();
 }
 
-function countColours(id) {
-  const element = document.getElementById(id);
-  const pixels = element.getContext("2d").getImageData(0, 0, element.width, element.height).data;
-  const colours = new Set();
-  for (let at = 0; at < pixels.length; at += 4) colours.add((pixels[at] << 16) | (pixels[at + 1] << 8) | pixels[at + 2]);
-  return colours.size;
+let pending = 0;
+
+/** Browsers refuse many changes of the address in a short time. */
+function writeAddress() {
+  clearTimeout(pending);
+  pending = window.setTimeout(() => {
+    const { from, to } = inView(), { theme } = document.documentElement.dataset;
+    const event = state.chosen?.run === state.runs[0] ? state.chosen.step.seq : "";
+    const view = { key: state.key, event, at: Math.round((from + to) / 2) / 1e6, width: Math.round(to - from) / 1e6 };
+    const parts = Object.entries({ ...(state.spans.length > 1 && state.sentence >= 0 ? { why: state.sentence + 1 } : view), theme });
+    history.replaceState(null, "", `#${new URLSearchParams(parts.filter(([, value]) => value).map(([name, value]) => [name, String(value)]))}`);
+  }, 200);
 }
 
-function press(key) {
-  dispatchEvent(new KeyboardEvent("keydown", { key }));
+async function start() {
+  const head = JSON.parse(byId("data").textContent ?? "");
+  const run = unpack(await inflate(byId("events").textContent ?? ""), head.cause);
+  state.runs = [run];
+  if (run.all.messages.every((message) => state.hiddenTalks.has(message.talk))) state.hiddenTalks.clear();
+  chooseKey("");
+  fit();
+  readAddress();
+  showHead(head);
+  showWhy();
+  createCharts();
+  if (head.explorer) startExplorer(head.explorer);
+  listen(Boolean(head.explorer));
+  views.push(drawStrip, drawDiagrams, drawCharts, markSentence, showDetails, showWhatIf, showFilters, writeAddress);
+  render();
+  document.body.dataset.ready = "";
 }
 
-function selfTest() {
-  const checks = {};
-  try {
-    draw();
-    for (const id of ["diagram", "overview", "availability", "latency", "siblings", "hints"]) checks["draws " + id] = countColours(id) > 2;
-    checks["draws messages and events"] = drawn.messages > 0 && drawn.steps > 0;
-    const all = model.messages.length;
-    const about = data.messages.find((message) => !Array.isArray(message[MESSAGE.keys]) && message[MESSAGE.keys] >= 0 && model.talks.has(message[MESSAGE.talk]));
-    filter(about[MESSAGE.keys]);
-    draw();
-    checks["filters by key"] = model.messages.length > 0 && model.messages.every((index) => isAbout(data.messages[index][MESSAGE.keys], model.key)) && (model.messages.length < all || data.keys.length === 1);
-    press("ArrowRight");
-    const first = chosen.step;
-    press("ArrowRight");
-    checks["steps with the keyboard"] = first >= 0 && model.steps.indexOf(chosen.step) === model.steps.indexOf(first) + 1;
-    press("ArrowLeft");
-    checks["steps back"] = chosen.step === first && document.getElementById("details").textContent.includes("event ");
-    checks["follows and zooms"] = followsAndZooms();
-    checks["hovers"] = hovers();
-    press("Escape");
-    press("Escape");
-    checks["lets go"] = model.key === -1 && chosen.step === -1 && model.messages.length === all;
-    checks["says the verdict"] = document.getElementById("verdicts").textContent.includes(data.summary);
-    fit();
-    const began = performance.now();
-    for (let round = 0; round < 3; round += 1) { draw(); countColours("diagram"); }
-    document.body.dataset.drawMs = ((performance.now() - began) / 3).toFixed(0);
-  } catch (error) {
-    errors.push(String(error));
-  }
-  checks["no errors"] = errors.length === 0;
-  const failed = Object.keys(checks).filter((name) => !checks[name]);
-  document.title = failed.length ? "selftest FAILED" : "selftest ok";
-  document.body.append(element("pre", { id: "selftest" }, failed.length ? `FAILED: ${failed.join(", ")}; ${errors.join("; ")}` : `ok: ${Object.keys(checks).join(", ")}`));
-}
-
-function followsAndZooms() {
-  const step = model.steps.find((index) => (stepsOfMessage.get(data.steps[index][STEP.message]) || []).length > 1);
-  pick(step);
-  press("Enter");
-  const followed = chosen.step !== step && data.steps[chosen.step][STEP.message] === data.steps[step][STEP.message];
-  const before = view.to - view.from;
-  press("+");
-  const zoomed = view.to - view.from < before;
-  press("0");
-  return followed && zoomed && view.to - view.from > before * 0.99;
-}
-
-function hovers() {
-  const message = data.messages[model.messages.find((index) => data.messages[index][MESSAGE.fate] === FATE.heard)];
-  const middle = (message[MESSAGE.sent] + message[MESSAGE.heard]) / 2, width = Math.max(1e6, (message[MESSAGE.heard] - message[MESSAGE.sent]) * 3);
-  show(middle - width / 2, middle + width / 2);
-  draw();
-  const [x0, y0, x1, y1] = ends(message);
-  Object.assign(hovered, find(x0 + (x1 - x0) * 0.4, y0 + (y1 - y0) * 0.4));
-  showTip(100, 100);
-  const says = !tip.hidden && tip.textContent.includes("sent ");
-  hovered.message = hovered.step = -1;
-  showTip(0, 0);
-  return says;
-}
-
-start();
+start().catch((error) => {
+  byId("why").textContent = `The page cannot be shown. It needs a browser of 2024 or later. (${error})`;
+  throw error;
+});

@@ -1,0 +1,79 @@
+// Starts `cartwheel` and a headless Chromium, for the tests, the benchmark and the pictures of the pages.
+
+import { spawn, spawnSync } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, join, resolve } from "node:path";
+import { createInterface } from "node:readline";
+import puppeteer from "puppeteer-core";
+
+/** @import { Page } from "puppeteer-core" */
+
+const BINARY = resolve(process.env.CARTWHEEL_BINARY ?? join(process.env.CARGO_TARGET_DIR ?? "target", "release/cartwheel"));
+const places = (process.env.PATH ?? "").split(delimiter).flatMap((folder) => ["chromium", "google-chrome"].map((name) => join(folder, name)));
+const executablePath = places.find(existsSync);
+if (!executablePath) throw new Error("No browser is on the PATH. Install chromium.");
+
+export const work = mkdtempSync(join(tmpdir(), "cartwheel-pages-"));
+const browser = await puppeteer.launch({ executablePath, args: ["--no-sandbox", "--disable-gpu"] });
+/** @type {import("node:child_process").ChildProcess[]} */
+const servers = [];
+
+/** Returns the output of a command. @param {...string} args */
+export function cartwheel(...args) {
+  const { status, stdout, stderr, error } = spawnSync(BINARY, args, { cwd: work, encoding: "utf8", maxBuffer: 1 << 28 });
+  if (status !== 0 && status !== 1) throw error ?? new Error(stderr);
+  return stdout;
+}
+
+/** Starts a server, and returns the first address in its output that matches. @param {RegExp} address @param {...string} args */
+export async function serve(address, ...args) {
+  const server = spawn(BINARY, args, { cwd: work, stdio: ["ignore", "pipe", "inherit"] });
+  servers.push(server);
+  for await (const line of createInterface(server.stdout)) {
+    const found = address.exec(line);
+    if (found) return server.stdout.resume(), found[0];
+  }
+  throw new Error(`cartwheel ${args.join(" ")} has ended without an address`);
+}
+
+/** @param {...string} args */
+export const explore = (...args) => serve(/http:\S+/, "explore", ...args);
+
+/** Errors of the page's script come in `errors`. @param {string} address */
+export async function open(address, { width = 1440, height = 900, theme = "light", scale = 1 } = {}) {
+  const page = await browser.newPage();
+  /** @type {unknown[]} */
+  const errors = [];
+  page.on("pageerror", (error) => errors.push(error));
+  await page.setViewport({ width, height, deviceScaleFactor: scale });
+  await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
+  await page.goto(address);
+  await page.waitForSelector("body[data-ready]");
+  return { page, errors };
+}
+
+/** Presses keys, and waits until each is drawn. @param {Page} page @param {...import("puppeteer-core").KeyInput} keys */
+export async function press(page, ...keys) {
+  for (const key of keys) {
+    await page.keyboard.press(key);
+    await page.evaluate(() => new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn))));
+  }
+}
+
+/** @param {Page} page @param {string} selector */
+export const textOf = (page, selector) => page.$eval(selector, (it) => it.textContent ?? "");
+
+/** @param {Page} page @param {string} selector @param {string} words */
+export async function waitFor(page, selector, words) {
+  const has = (/** @type {string[]} */ ...[place, text]) => document.querySelector(place)?.textContent?.includes(text);
+  await page.waitForFunction(has, { timeout: 120_000, polling: 20 }, selector, words);
+  return textOf(page, selector);
+}
+
+export async function close() {
+  await browser.close();
+  const running = servers.filter((server) => server.exitCode === null);
+  await Promise.all(running.map((server) => new Promise((ended) => server.once("exit", ended).kill())));
+  rmSync(work, { recursive: true, force: true });
+}

@@ -1,0 +1,97 @@
+// Tests the report page and the explorer in a browser. With SCREENSHOTS=DIR, the pictures of all layouts are kept there.
+
+import assert from "node:assert/strict";
+import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { get } from "node:http";
+import { after, test } from "node:test";
+import { cartwheel, close, explore, open, press, textOf, waitFor, work } from "./browser.mjs";
+
+const BUG = ["amnesia-reuses-actor", "--flaw", "amnesia-reuses-actor"];
+after(close);
+
+async function checkLayouts(page, name) {
+  for (const theme of ["light", "dark"]) {
+    for (const width of [390, 900, 1440]) {
+      await page.emulateMediaFeatures([{ name: "prefers-color-scheme", value: theme }]);
+      await page.setViewport({ width, height: 900 });
+      await press(page, "Shift");
+      assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), width, "the page is wider than its window");
+      if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${theme}-${width}.png`, fullPage: true });
+    }
+  }
+}
+
+test("a green run is small, opens on its faults, and shows arrows on request", async () => {
+  cartwheel("sim", "run", "shopping-cart", "--seed", "42", "--report", "green.html");
+  assert.ok(statSync(`${work}/green.html`).size <= 2_000_000);
+  const { page, errors } = await open(`file://${work}/green.html`);
+  assert.match(await textOf(page, "#why"), /What happened.*3\.000 s n2 crashes/);
+  assert.match(await textOf(page, "#caption"), /ribbon/);
+  await checkLayouts(page, "green");
+  await press(page, "/");
+  await page.keyboard.type("w2000");
+  await press(page, "Enter", "Escape", "o");
+  assert.match(await textOf(page, "#details"), /put.*w2000/);
+  assert.match(await textOf(page, "#caption"), /A square is.*Folded: \d+ clients/);
+  assert.match(await textOf(page, "#ring-says"), /Homes: n\d n\d n\d\. Fallbacks: n\d n\d\./);
+  await press(page, "Enter");
+  const details = await textOf(page, "#details");
+  assert.match(details, /s at n\d/);
+  await page.waitForFunction((event) => location.hash.includes(`event=${event}`), {}, /event (\d+)/.exec(details)[1]);
+  assert.equal(await textOf((await open(page.url())).page, "#details"), details);
+  assert.deepEqual(errors, []);
+});
+
+test("a failure opens at its cause, whose events are those of the trace", async () => {
+  const printed = cartwheel("sim", "run", ...BUG, "--report", "red.html", "--trace", "red.jsonl");
+  const { page, errors } = await open(`file://${work}/red.html`);
+  const sentences = await page.$$eval("ol.chain span:last-child", (all) => all.map((it) => it.textContent));
+  assert.deepEqual(sentences, [...printed.matchAll(/^ {2}\d\. (.*)/gm)].map((it) => it[1]));
+  await press(page, "j");
+  const seq = Number(/event (\d+)/.exec(await textOf(page, "#details"))[1]);
+  const event = JSON.parse(readFileSync(`${work}/red.jsonl`, "utf8").split("\n")[seq - 1]);
+  assert.deepEqual([event.kind, event.update, event.writes], ["store", "merge", [3]]);
+  await checkLayouts(page, "red");
+  assert.deepEqual(errors, []);
+});
+
+test("the text of a scenario stays text", async () => {
+  const markup = "</script><img src=x onerror='document.title=1'>{{SCRIPT}}";
+  const scenario = cartwheel("sim", "list", "--show", BUG[0]).replace(/^name = .*/m, `name = "${markup}"`);
+  writeFileSync(`${work}/markup.toml`, scenario);
+  const { page, errors } = await open(await explore("markup.toml"));
+  assert.deepEqual([await textOf(page, "#title"), await page.$$("img"), errors], [markup, [], []]);
+});
+
+test("by keyboard, the fault is taken away, nothing is lost, and the saved run replays", async () => {
+  const { page, errors } = await open(await explore(...BUG));
+  await waitFor(page, "#why", "without that fault, none");
+  await press(page, "j", "j", "j", "j");
+  assert.match(await textOf(page, "#details"), /n1 loses 1 record/);
+  await press(page, "x");
+  assert.match(await waitFor(page, "#status", "first differ"), /at 4\.00/);
+  assert.match(await textOf(page, "#badges"), /A ✗ 1 of 4 .* lost.*B ✓ all 4 /);
+  await press(page, "d", "s");
+  const replay = /cartwheel (sim run .*)/.exec(await waitFor(page, "#status", "saved"))[1];
+  const report = JSON.parse(cartwheel(...replay.split(" "), "--json"));
+  assert.match(await textOf(page, "#results"), new RegExp(`digest ≠\\w{8}${report.trace_digest.slice(0, 8)}`));
+  assert.ok(readFileSync(`${work}/${replay.split(" ")[2]}`, "utf8").includes(report.trace_digest));
+  assert.deepEqual([report.lost_writes, report.expectations_hold], [0, true]);
+  await checkLayouts(page, "what-if");
+  await press(page, "u", "m");
+  assert.match(await waitFor(page, "#results", "instead of"), /instead of 4\.000 s/);
+  await press(page, "n", "Tab", "Enter");
+  assert.match(await waitFor(page, "#results", "crashes"), /n\d crashes at \d\.\d+ s for 1s/);
+  assert.deepEqual(errors, []);
+});
+
+test("the explorer answers only its own page, and refuses changes that cannot be", async () => {
+  const address = await explore(...BUG);
+  const status = (url, headers) => new Promise((done) => get(url, { headers }, (response) => done(response.resume().statusCode)));
+  const answers = [status(new URL("/", address)), status(address, { host: "example.org" }), status(address, { origin: "http://example.org" })];
+  assert.deepEqual(await Promise.all([...answers, status(address)]), [403, 403, 403, 200]);
+  const crash = { kind: "crash", node: 1, at_us: 0, lasts_ms: 1 };
+  for (const change of [{ kind: "remove", fault: 9 }, { ...crash, node: 0 }, { ...crash, at_us: 1e15 }]) {
+    assert.equal((await fetch(`${address}outcome`, { method: "POST", body: JSON.stringify({ changes: [change] }) })).status, 400);
+  }
+});

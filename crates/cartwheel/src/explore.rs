@@ -1,0 +1,184 @@
+//! `cartwheel explore` serves the page of a run, and runs it again with the changes that the page asks for.
+
+mod changes;
+mod server;
+
+use std::fs::File;
+use std::io::{ErrorKind, Write};
+use std::path::PathBuf;
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::cause::{Cause, Effort, explain, with_listed_faults};
+use cartwheel_sim::report::page::{Page, PageHead, events_json};
+use cartwheel_sim::report::{Counter, percent};
+use cartwheel_sim::trace::fault_name;
+use cartwheel_sim::{BUILD, Report, Scenario, run as simulate, run_recorded, run_watched};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use self::changes::Change;
+use crate::files::{cannot_write, name_of_run};
+use crate::output::{CommandResult, print_line, shell_path};
+use crate::scenario;
+use crate::sim::{flaws, with_progress};
+
+/// The recording of a run takes about a kilobyte for each event, and so does the browser.
+const EVENTS_MAX: u64 = 1_500_000;
+
+#[derive(clap::Args)]
+#[command(after_help = "Exit status: 0 after Ctrl-C, 2 on bad input.")]
+pub struct Args {
+    /// The scenario file (TOML), or the name of a built-in scenario; `cartwheel sim list` shows these.
+    scenario: PathBuf,
+    /// The seed for all random choices. The default is the seed in the file, or 1.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Plant a bug in every node, to see its effects. Real systems of this family had these bugs.
+    #[arg(long, value_parser = flaws())]
+    flaw: Option<Flaw>,
+    /// The port on 127.0.0.1. By default, any free one is used.
+    #[arg(long, default_value_t = 0, hide_default_value = true)]
+    port: u16,
+    /// The directory in which changed runs are saved. No file is replaced.
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    save: PathBuf,
+}
+
+struct Explorer {
+    scenario: Scenario,
+    /// The same run, with all its faults listed.
+    listed: Scenario,
+    report: Report,
+    page: Bytes,
+    cause: OnceLock<Option<Cause>>,
+    directory: PathBuf,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Question {
+    #[serde(default)]
+    changes: Vec<Change>,
+    /// It counts from the seed of the original run.
+    #[serde(default)]
+    seed: u64,
+}
+
+pub fn run(args: Args) -> CommandResult {
+    let scenario = Scenario { flaw: args.flaw, ..scenario::load(&args.scenario)? };
+    let seed = args.seed.or(scenario.seed).unwrap_or(1);
+    let listener = server::bind(args.port)?;
+    let report = with_progress(&scenario, |now_ns| run_watched(&scenario, seed, now_ns));
+    check_size(&report)?;
+    let (listed, (_, recording)) = std::thread::scope(|scope| {
+        let listed = scope.spawn(|| with_listed_faults(&scenario, seed));
+        let recorded = run_recorded(&scenario, seed);
+        (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
+    });
+    let faults = listed.fault.iter().map(|it| json!({ "name": fault_name(it), "at": it.at().ns() / 1_000 }));
+    let mut page = Vec::new();
+    Page {
+        window: &format!("{}, seed {seed}", report.scenario),
+        head: &PageHead::of(&scenario, &report),
+        cause: Cause::of_recording(&report, &recording).as_ref(),
+        explorer: Some(json!({ "faults": Value::from_iter(faults), "outcome": outcome(&report, &[]) })),
+        recording: &recording,
+    }
+    .write(&mut page)?;
+    drop(recording);
+    print_line(&format!("verdict       {}: {}", report.verdict, report.summary()));
+    let explorer = Explorer {
+        scenario,
+        listed,
+        report,
+        page: page.into(),
+        cause: OnceLock::new(),
+        directory: args.save,
+    };
+    server::serve(listener, explorer)
+}
+
+fn check_size(report: &Report) -> Result<(), String> {
+    if report.events <= EVENTS_MAX {
+        return Ok(());
+    }
+    Err(format!(
+        "the run has {} events; allowed: {EVENTS_MAX}. Make it smaller with `cartwheel shrink`, or shorten its `duration`",
+        report.events
+    ))
+}
+
+impl Explorer {
+    /// Returns JSON, or `None` if there is no such question.
+    fn answer(&self, name: &str, Question { changes, seed }: &Question) -> Result<Option<String>, String> {
+        let (changed, lines) = changes::apply(&self.listed, changes)?;
+        let own_seed = self.report.seed;
+        Ok(Some(match name {
+            "cause" => {
+                // One core stays free for the reader's own questions.
+                let threads = crate::fuzz::threads(None).saturating_sub(1).max(1);
+                let effort = Effort { seeds: None, threads, may_continue: &|| true };
+                json!(self.cause.get_or_init(|| explain(&self.scenario, &self.report, &effort))).to_string()
+            }
+            "outcome" => {
+                let report = simulate(&changed, own_seed);
+                check_size(&report)?;
+                outcome(&report, &lines).to_string()
+            }
+            "events" => {
+                let (report, recording) = run_recorded(&changed, own_seed);
+                let cause = json!(Cause::of_recording(&report, &recording));
+                format!(r#"{{"cause":{cause},"events":{}}}"#, events_json(&recording))
+            }
+            "seed" => (simulate(&changed, own_seed.wrapping_add(*seed)).verdict != "green").to_string(),
+            "save" => self.save(changed, &lines)?.to_string(),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn save(&self, changed: Scenario, lines: &[String]) -> Result<Value, String> {
+        let report = simulate(&changed, self.report.seed);
+        std::fs::create_dir_all(&self.directory).map_err(|error| cannot_write(&self.directory, &error))?;
+        let stem = name_of_run(&report.scenario, report.seed);
+        let create = |number: u32| {
+            let name = format!("{stem}-what-if-{number}");
+            let path = self.directory.join(format!("{name}.toml"));
+            match File::create_new(&path) {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists => None,
+                file => Some((name, path, file)),
+            }
+        };
+        let (name, path, file) = (1..).find_map(create).expect("some number is free");
+        let flaw = changed.flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
+        let replay = format!("cartwheel sim run {}{flaw}", shell_path(&path));
+        let about = format!("Seed {} of {}, but {}.", report.seed, report.scenario, lines.join("; "));
+        let comment = format!(
+            "Written by cartwheel {BUILD}, with the trace digest {}.\nReplay: {replay}",
+            report.trace_digest
+        );
+        let comment: String =
+            comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
+        let text = format!("{comment}\n{}", Scenario { name, about, ..changed }.to_file());
+        file.and_then(|mut file| file.write_all(text.as_bytes()))
+            .map_err(|error| cannot_write(&path, &error))?;
+        print_line(&format!("saved         {replay}"));
+        Ok(json!({ "file": path.display().to_string(), "replay": replay }))
+    }
+}
+
+/// Returns the results that the page sets side by side.
+fn outcome(report: &Report, lines: &[String]) -> Value {
+    let broken: Vec<String> = report.judgement.broken().map(|(guarantee, _)| guarantee.to_string()).collect();
+    let rows = [
+        ("writes lost", format!("{} of {}", report.lost_writes, report.acked_writes)),
+        ("broken", if broken.is_empty() { "none".into() } else { broken.join(" ") }),
+        ("stale reads", report.count(Counter::StaleReads).to_string()),
+        ("availability", percent(report.availability).replace(' ', "\u{a0}")),
+        ("put, p99", format!("{:.1} ms", report.puts.latency.p99_us as f64 / 1e3)),
+        ("hints", report.count(Counter::HintsStored).to_string()),
+        ("digest", report.trace_digest[..8].into()),
+    ];
+    json!({ "verdict": report.verdict, "summary": report.summary(), "rows": rows, "lines": lines })
+}

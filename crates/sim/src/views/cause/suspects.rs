@@ -1,0 +1,164 @@
+//! Finds the faults that a failure needs, by running again without each of them.
+//!
+//! Without a fault, everything after it happens a little differently, so one run can pass by chance. Other seeds therefore decide.
+//! The number of runs depends only on the events of the failing run, so every machine gives the same answer.
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::Cause;
+use crate::scenario::{Fault, Scenario};
+use crate::views::trace::fault_name;
+use crate::views::words::{and, seconds};
+
+/// All runs together have about this many events, unless the user chooses the number of seeds.
+const EVENTS_MAX: u64 = 8_000_000;
+const SEEDS_MAX: u64 = 60;
+/// Seeds are asked in rounds of this size, until [`FAILURES_ENOUGH`] of them have failed.
+const ROUND: u64 = 20;
+const FAILURES_ENOUGH: u64 = 10;
+/// If five seeds fail with a fault and none without, chance explains that about once in 30 times.
+const FAILURES_MIN: u64 = 5;
+const SUSPECTS_MAX: usize = 3;
+
+#[derive(Clone, Copy)]
+pub struct Effort<'a> {
+    /// The number of seeds for each suspect. With 0, nothing is run again.
+    pub seeds: Option<u64>,
+    pub threads: usize,
+    /// This is called before each run. Once it returns false, the cause gets no sentence about faults.
+    pub may_continue: &'a (dyn Fn() -> bool + Sync),
+}
+
+pub struct Suspects<'a> {
+    /// It lists its seed and all its faults.
+    pub scenario: &'a Scenario,
+    /// The events of the failing run.
+    pub events: u64,
+    pub fails: &'a (dyn Fn(&Scenario, u64) -> bool + Sync),
+    pub loses_write: bool,
+    pub effort: &'a Effort<'a>,
+}
+
+pub(super) fn name(fault: &Fault) -> String {
+    format!("the fault at {} ({})", seconds(fault.at().ns()), fault_name(fault))
+}
+
+impl Suspects<'_> {
+    pub fn ask(&self, cause: &mut Cause) {
+        if let Some(text) = self.sentence(&cause.faults) {
+            cause.say(text);
+        }
+    }
+
+    fn sentence(&self, named: &[Fault]) -> Option<String> {
+        let (faults, runs) = (&self.scenario.fault, EVENTS_MAX / self.events.max(1));
+        let seeds_for = |variants: usize, runs: u64| {
+            self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
+        };
+        if faults.is_empty() {
+            let (seeds, failures) = self.ask_seeds(&[self.scenario.clone()], seeds_for(1, runs))?;
+            return Some(format!("The run has no fault, and {}", self.share(failures[0], seeds)));
+        }
+        let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };
+        let needs_fault = self.failures(std::slice::from_ref(&calm), 0..1)? == [0];
+        let (suspects, runs) =
+            if needs_fault { self.suspects(named, runs)? } else { (Vec::new(), runs.min(ROUND / 2)) };
+        if suspects.is_empty() {
+            let (seeds, failures) = self.ask_seeds(&[self.scenario.clone(), calm], seeds_for(2, runs))?;
+            let finding =
+                if needs_fault { "No single fault was found that it needs" } else { "It needs no fault" };
+            return Some(format!(
+                "{finding}: {}; without any fault, {}",
+                self.share(failures[0], seeds),
+                count(failures[1])
+            ));
+        }
+        let variants: Vec<Scenario> =
+            [self.scenario.clone()].into_iter().chain(suspects.iter().map(|it| self.without(*it))).collect();
+        let (seeds, failures) = self.ask_seeds(&variants, seeds_for(variants.len(), runs))?;
+        let (share, left) = (self.share(failures[0], seeds), *failures[1..].iter().min()?);
+        let best = suspects.iter().zip(&failures[1..]).filter(|(_, failures)| **failures == left);
+        let names: Vec<String> = best.map(|(index, _)| name(&faults[*index])).collect();
+        let without = match names.len() {
+            1 => "that fault",
+            2 => "either of them",
+            _ => "any one of them",
+        };
+        let finding = match (and(&names), left) {
+            (names, 0) if failures[0] >= FAILURES_MIN => format!("It takes {names}"),
+            (names, left) if left < failures[0] => format!("It may have been helped by {names}"),
+            (names, _) => format!("Other seeds do not need {names}"),
+        };
+        Some(format!("{finding}: {share}; without {without}, {}", count(left)))
+    }
+
+    /// Returns the faults without which this seed passes, and the number of runs that are left. Those of the chain come first.
+    fn suspects(&self, named: &[Fault], runs: u64) -> Option<(Vec<usize>, u64)> {
+        let faults = &self.scenario.fault;
+        let (mut order, others): (Vec<usize>, Vec<usize>) =
+            (0..faults.len()).rev().partition(|at| named.contains(&faults[*at]));
+        let is_tight = runs < (SUSPECTS_MAX as u64 + 1) * SEEDS_MAX / 2 && self.effort.seeds.is_none();
+        if order.is_empty() || !is_tight {
+            order.extend(others);
+        }
+        order.truncate(if is_tight { (runs as usize / 3).max(1) } else { SEEDS_MAX as usize });
+        let failures =
+            self.failures(&order.iter().map(|index| self.without(*index)).collect::<Vec<_>>(), 0..1)?;
+        let needed =
+            order.iter().zip(failures).filter(|(_, failures)| *failures == 0).map(|(index, _)| *index);
+        let mut needed: Vec<usize> = needed.take(if is_tight { 1 } else { SUSPECTS_MAX }).collect();
+        needed.sort_unstable();
+        Some((needed, runs.saturating_sub(order.len() as u64)))
+    }
+
+    fn without(&self, index: usize) -> Scenario {
+        let mut scenario = self.scenario.clone();
+        scenario.fault.remove(index);
+        scenario
+    }
+
+    /// Returns the number of seeds that were asked, and the failures of each variant.
+    fn ask_seeds(&self, variants: &[Scenario], seeds_max: u64) -> Option<(u64, Vec<u64>)> {
+        let (mut seeds, mut sums) = (0, vec![0; variants.len()]);
+        while seeds < seeds_max && (sums[0] < FAILURES_ENOUGH || self.effort.seeds.is_some()) {
+            let end = seeds_max.min(seeds + ROUND);
+            sums.iter_mut().zip(self.failures(variants, seeds..end)?).for_each(|(sum, more)| *sum += more);
+            seeds = end;
+        }
+        Some((seeds, sums))
+    }
+
+    /// The seeds count from that of the failing run. A variant that is no valid scenario counts as failing, so it blames nothing.
+    fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
+        let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
+        let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
+        let next = || jobs.lock().expect("no thread panics with the lock").next();
+        let work = || {
+            for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
+                let (variant, seed) = (&variants[index], self.scenario.seed.unwrap_or(1).wrapping_add(seed));
+                let is_invalid = variant.check().is_err() && self.scenario.check().is_ok();
+                sums[index].fetch_add((is_invalid || (self.fails)(variant, seed)).into(), Ordering::Relaxed);
+            }
+        };
+        std::thread::scope(|scope| {
+            (1..self.effort.threads).for_each(|_| _ = scope.spawn(work));
+            work();
+        });
+        (self.effort.may_continue)().then(|| sums.into_iter().map(AtomicU64::into_inner).collect())
+    }
+
+    fn share(&self, failures: u64, seeds: u64) -> String {
+        let verb = match (self.loses_write, failures) {
+            (true, 1) => "loses a write",
+            (true, _) => "lose a write",
+            (false, 1) => "fails in this way",
+            (false, _) => "fail in this way",
+        };
+        format!("{failures} of {seeds} seeds {verb}")
+    }
+}
+
+fn count(failures: u64) -> String {
+    if failures == 0 { "none".into() } else { failures.to_string() }
+}

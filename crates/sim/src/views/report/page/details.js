@@ -1,0 +1,104 @@
+// Fills the right column: the chosen event, what each node holds then, and the ring.
+
+import { placeOfKey } from "./diagram.js";
+import { button, byId, definitions, element, table } from "./dom.js";
+import { chooseKey, follow } from "./moves.js";
+import { colour, disc, penOf, write } from "./pen.js";
+import { lowerBound } from "./run.js";
+import { moment, state } from "./state.js";
+import { counted, duration, seconds } from "./words.js";
+
+/** @import { Run, Step } from "./run.js" */
+
+const RING = 170, SHADES = ["replica", "other", "anti-entropy", "forward", "reap", "membership", "trees"];
+
+/** @param {Run} run @param {Step} step @returns {[string, string][]} */
+export function factsOf(run, { message, text, what, seq }) {
+  if (!message) return [["what", what === "fault" ? `${run.faults.find((it) => it.seq === seq)?.name} (${text})` : text]];
+  const after = duration(message.heard - message.sent);
+  const fates = { heard: `arrived after ${after}`, unheard: `arrived after ${after}, but nobody was there` };
+  /** @type {[string, string][]} */
+  const facts = [
+    [message.kind, `${run.lanes[message.from]} → ${run.lanes[message.to]}`],
+    ["says", text],
+    ["fate", message.fate === "heard" || message.fate === "unheard" ? fates[message.fate] : message.fate],
+    ["request", message.request],
+  ];
+  return facts.filter(([, value]) => value);
+}
+
+/** @type {unknown[]} */
+let shownFor = [];
+
+export function showDetails() {
+  const choice = [state.chosen?.step, state.key, state.runs[1]];
+  drawRing();
+  // New elements would take the focus away from the reader.
+  if (choice.every((part, index) => part === shownFor[index])) return;
+  shownFor = choice;
+  byId("holds").replaceChildren(...holdings());
+  if (!state.chosen) {
+    byId("details").replaceChildren(element("p", { class: "faint" }, "Click an event or press → to see what it says."));
+    return;
+  }
+  const { run, step } = state.chosen, which = state.runs.length > 1 ? `${"AB"[state.runs.indexOf(run)]}, ` : "";
+  const keys = step.keys.slice(0, 8).flatMap((key) => [button(() => chooseKey(key), { class: "link" }, key), " "]);
+  byId("details").replaceChildren(
+    element("h2", {}, `${seconds(step.at, 6)} at ${run.lanes[step.lane]} `, element("span", {}, `· ${which}event ${step.seq}`)),
+    definitions([...factsOf(run, step), .../** @type {[string, Node][]} */ (keys.length ? [["key", element("span", {}, ...keys)]] : [])]),
+    step.message?.steps.length === 2 ? button(follow, {}, "Other end ", element("kbd", {}, "Enter")) : "",
+  );
+}
+
+/** A fault can change a disk without an update, so the table names the faults of a node since its last one. */
+function holdings() {
+  const { chosen } = state, key = state.key || (chosen?.step.keys.length === 1 ? chosen.step.keys[0] : "");
+  if (!chosen || !key) return [];
+  const columns = state.runs.map((run) => {
+    const { steps } = run.all, cells = new Map();
+    const end = run === chosen.run && state.runs.length === 1 ? lowerBound(steps, chosen.step.seq + 1, (it) => it.seq) : lowerBound(steps, chosen.step.at + 1, (it) => it.at);
+    for (let at = end - 1; at >= 0; at -= 1) {
+      const step = steps[at];
+      if (step.siblings < 0 || cells.has(step.lane) || step.keys[0] !== key) continue;
+      const since = run.faults.filter((it) => it.seq > step.seq && it.at <= chosen.step.at && it.nodes.includes(step.lane) && /disk|record/.test(it.name));
+      cells.set(step.lane, [step.holds, ...since.map((it) => it.name)].join("; then "));
+    }
+    return cells;
+  });
+  const lanes = [...new Set(columns.flatMap((cells) => [...cells.keys()]))].sort((one, other) => one - other);
+  const rows = lanes.map((lane) => [chosen.run.lanes[lane], ...columns.map((cells) => cells.get(lane) ?? "nothing")]);
+  return rows.length ? [element("h2", {}, `Last stored for ${key}`), table(state.runs.length > 1 ? ["", "A", "B"] : [], rows)] : [];
+}
+
+function drawRing() {
+  const run = state.chosen?.run ?? state.runs[0], { ring, partition, homes = [], fallbacks = [] } = placeOfKey(run);
+  byId("ring").hidden = !ring;
+  if (!ring) return;
+  const { pen, width } = penOf(byId("ring-picture"), RING), radius = RING / 2 - 22, count = ring.owners.length;
+  /** @param {number} place */
+  const angle = (place) => (place / count - 0.25) * 2 * Math.PI;
+  /** @param {number} place @param {number} distance @returns {[number, number]} */
+  const point = (place, distance) => [width / 2 + Math.cos(angle(place)) * distance, RING / 2 + Math.sin(angle(place)) * distance];
+  const stride = Math.max(1, count / 256);
+  for (let place = 0; place < count; place += stride) {
+    const owner = ring.owners[place];
+    [pen.strokeStyle, pen.lineWidth] = [colour(SHADES[owner % SHADES.length]), place === partition ? 20 : 11];
+    pen.globalAlpha = partition === undefined || place === partition ? 1 : 0.3;
+    pen.beginPath();
+    pen.arc(width / 2, RING / 2, radius, angle(place + 0.08 * stride), angle(place + 0.92 * stride));
+    pen.stroke();
+  }
+  pen.globalAlpha = 1;
+  const named = partition === undefined ? [...new Set(ring.owners)].sort((one, other) => one - other).slice(0, 6) : homes.slice(0, 6);
+  named.forEach((lane, index) => {
+    const y = RING / 2 + (index - (named.length - 1) / 2) * 14;
+    disc(pen, SHADES[lane % SHADES.length], width / 2 - (homes.length ? 26 : 12), y, 4);
+    write(pen, run.lanes[lane] + (homes.length ? " home" : ""), width / 2 - (homes.length ? 18 : 4), y);
+  });
+  /** @param {number[]} lanes */
+  const names = (lanes) => lanes.map((lane) => run.lanes[lane]).join(" ") || "none";
+  if (partition !== undefined) write(pen, "key", ...point(partition + 0.5, radius + 19), { align: "center", isBold: true });
+  byId("ring-says").textContent = partition === undefined
+    ? `${counted(count, "partition")}, coloured by their first home, at ${seconds(Math.max(0, moment()))}. Choose a key to see its homes.`
+    : `${state.key} is in partition ${partition} of ${count}. Homes: ${names(homes)}. Fallbacks: ${names(fallbacks)}.`;
+}

@@ -1,0 +1,66 @@
+// Holds what the reader has chosen, and tells the parts of the page when that changes.
+
+/** @import { Run, Step, Message } from "./run.js" */
+/** @typedef {{from: number, to: number}} Span */
+
+export const state = {
+  /** The original run, and perhaps a changed one. @type {Run[]} */
+  runs: [],
+  /** All keys are shown if this is empty. */
+  key: "",
+  /** Gossip and Merkle trees make constant traffic that is rarely of interest. */
+  hiddenTalks: new Set(["membership", "trees"]),
+  /** The axis leaves out the time between these spans. @type {Span[]} */
+  spans: [],
+  /** @type {{run: Run, step: Step} | undefined} */
+  chosen: undefined,
+  /** @type {Message | undefined} */
+  hovered: undefined,
+  /** The place of the chosen sentence in the cause, or -1. */
+  sentence: -1,
+  /** The time of the first difference between the two runs, or -1. */
+  firstDifference: -1,
+};
+
+/** @type {(() => void)[]} */
+export const views = [];
+let frame = 0;
+
+export function render() {
+  frame = 0;
+  views.forEach((view) => view());
+}
+
+export function changed() {
+  frame ||= requestAnimationFrame(render);
+}
+
+/** Faults, starts and stops concern every key of a node. */
+const OF_WHOLE_NODE = new Set(["fault", "peace", "up", "down"]);
+
+export function select() {
+  const { key, hiddenTalks } = state;
+  /** @param {{keys: string[]}} item */
+  const isOfKey = (item) => !key || item.keys.includes(key);
+  /** @param {Message} message */
+  const isShown = (message) => !hiddenTalks.has(message.talk) && isOfKey(message);
+  for (const run of state.runs) {
+    const messages = run.all.messages.filter(isShown);
+    run.shown = {
+      messages,
+      steps: run.all.steps.filter((step) => (step.message ? isShown(step.message) : isOfKey(step) || OF_WHOLE_NODE.has(step.what))),
+      requests: run.all.requests.filter(isOfKey),
+      longest: messages.reduce((most, message) => Math.max(most, message.heard - message.sent), 0),
+    };
+  }
+  changed();
+}
+
+/** @returns {Span} */
+export const wholeRun = () => ({ from: state.runs[0].begin, to: Math.max(...state.runs.map((run) => run.end)) });
+
+/** @returns {Span} */
+export const inView = () => ({ from: state.spans[0].from, to: state.spans[state.spans.length - 1].to });
+
+/** Returns the time of the chosen event, or else the middle of the view. */
+export const moment = () => state.chosen?.step.at ?? Math.round((inView().from + inView().to) / 2);

@@ -1,0 +1,59 @@
+// Draws the strip of the whole run: its faults by name, its traffic, and the part that is in view.
+
+import { axisOf, LEFT } from "./axis.js";
+import { byId } from "./dom.js";
+import { box, penOf, triangle, widthOf, write } from "./pen.js";
+import { state, wholeRun } from "./state.js";
+
+/** @import { Fault, Run } from "./run.js" */
+
+const ROW = 17, ROWS_MAX = 5, TRAFFIC = 24;
+/** @type {{run: Run, fault: Fault, left: number, right: number, row: number, hasName: boolean}[]} */
+let placed = [];
+
+export const stripAxis = () => axisOf(byId("strip").clientWidth, [wholeRun()]);
+
+/** @param {number} x @param {number} y */
+export const faultAt = (x, y) => placed.find((it) => it.left - 5 <= x && x <= it.right && it.row === Math.floor((y - 4) / ROW));
+
+/** @param {Run} run @param {Fault} fault */
+const hasFault = (run, fault) => run.faults.some((it) => it.at === fault.at && it.name === fault.name);
+
+export function drawStrip() {
+  const [original, other] = state.runs, axis = stripAxis();
+  const added = (other?.faults ?? []).filter((fault) => !hasFault(original, fault)).map((fault) => ({ run: other, fault }));
+  const measure = /** @type {CanvasRenderingContext2D} */ (/** @type {HTMLCanvasElement} */ (byId("strip")).getContext("2d"));
+  /** @param {Run} run @param {Fault} fault */
+  const nameOf = (run, fault) => (run === other ? "only B: " : other && !hasFault(other, fault) ? "only A: " : "") + fault.name;
+  /** @type {number[]} */
+  const ends = [];
+  placed = [...original.faults.map((fault) => ({ run: original, fault })), ...added].sort((one, next) => one.fault.at - next.fault.at).map(({ run, fault }) => {
+    const width = widthOf(measure, nameOf(run, fault)) + 12, start = axis.x(fault.at);
+    const left = Math.min(start, axis.width - width), free = ends.findIndex((end) => end < left - 6);
+    const row = free < 0 ? Math.min(ends.length, ROWS_MAX) : free, hasName = row < ROWS_MAX;
+    const right = Math.max(axis.x(fault.until), hasName ? left + width : start + 5);
+    if (hasName) ends[row] = right;
+    return { run, fault, left: hasName ? left : start, right, row, hasName };
+  });
+  const top = 6 + ROW * Math.max(0, ...placed.map((it) => it.row + 1)), height = top + TRAFFIC + 4;
+  const { pen } = penOf(byId("strip"), height);
+  for (const { run, fault, left, row, hasName } of placed) {
+    const y = 4 + row * ROW, start = axis.x(fault.at);
+    box(pen, "bad", 0.16, start, y, axis.x(fault.until) - start, ROW - 3);
+    if (left === start) triangle(pen, start, y + 7, 4.5);
+    else box(pen, "bad", 1, start, y + ROW - 4, 6, 2);
+    const name = nameOf(run, fault), isChosen = state.chosen?.run === run && state.chosen.step.seq === fault.seq;
+    if (hasName) write(pen, name, left + 8, y + 7.5, { name: isChosen ? "mark" : name === fault.name ? "ink" : "other" });
+  }
+  const counts = new Uint32Array(Math.ceil(axis.width / 3) + 1), scale = (axis.x(original.end) - LEFT) / (original.end - original.begin);
+  for (const message of original.shown.messages) counts[((LEFT + (message.sent - original.begin) * scale) / 3) | 0] += 1;
+  const most = Math.max(1, ...counts);
+  counts.forEach((count, column) => count && box(pen, "lane", 0.7, column * 3, height - 2, 3, -Math.max(1, (count / most) * TRAFFIC)));
+  if (placed.length) write(pen, "faults", 16, 11, { name: "faint" });
+  write(pen, "traffic", 16, top + TRAFFIC / 2, { name: "faint" });
+  for (const { from, to } of state.spans) {
+    const left = axis.x(from) - 1, width = Math.max(3, axis.x(to) - left + 1);
+    box(pen, "mark", width > 3 ? 0.12 : 1, left, top, width, TRAFFIC + 2);
+    box(pen, "mark", 1, left, height - 2, width, 2);
+  }
+}

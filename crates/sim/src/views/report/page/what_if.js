@@ -1,0 +1,175 @@
+// Lets the server of `cartwheel explore` run the scenario with changes, and shows that run beside the original one.
+
+import { button, byId, element, field, list, table } from "./dom.js";
+import { choose, nextDifference, showAround, stepsOfCause } from "./moves.js";
+import { markDifferences, stepWith, unpack } from "./run.js";
+import { changed, moment, select, state } from "./state.js";
+import { badge, showWhy } from "./why.js";
+import { seconds } from "./words.js";
+
+/** @import { Cause, Packed } from "./run.js" */
+/**
+ * @typedef {{verdict: string, summary: string, rows: [string, string][], lines: string[]}} Outcome
+ * @typedef {{faults: {name: string, at: number}[], outcome: Outcome}} Explorer
+ * @typedef {{kind: "remove", fault: number} | {kind: "move", fault: number, at_us: number}
+ *   | {kind: "crash" | "pause" | "cut", node: number, at_us: number, lasts_ms: number}} Change
+ */
+
+const SEEDS = 60;
+/** @type {Explorer | undefined} */
+let explorer;
+/** @type {Change[]} */
+let changes = [];
+/** The answers to an earlier round of changes are ignored. */
+let round = 0;
+
+/** @param {string} path @param {object} question */
+async function ask(path, question) {
+  const response = await fetch(path, { method: "POST", body: JSON.stringify(question) }).catch(() => {
+    throw new Error("The server does not answer. Start `cartwheel explore` again, and open its new address.");
+  });
+  if (!response.ok) throw new Error(await response.text());
+  return response.json();
+}
+
+/** @param {...(Node | string)} words */
+const say = (...words) => byId("status").replaceChildren(...words);
+
+/** @param {unknown} error */
+const complain = (error) => say(element("span", { class: "red" }, error instanceof Error ? error.message : String(error)));
+
+/** @param {Explorer} given */
+export function startExplorer(given) {
+  explorer = given;
+  const [run] = state.runs;
+  /** @param {string} id @param {string} title @param {string[]} names */
+  const menu = (id, title, names) => element("select", { id, "aria-label": title }, ...names.map((name, index) => element("option", { value: String(index) }, name)));
+  /** @param {() => unknown} action @param {string} words @param {string} key */
+  const keyed = (action, words, key) => button(action, {}, `${words} `, element("kbd", {}, key));
+  /** @param {...(Node | string)} parts */
+  const row = (...parts) => element("p", { class: "row" }, ...parts);
+  const faults = given.faults.map(({ name, at }) => `${seconds(at)} ${name}`);
+  byId("what-if").hidden = false;
+  byId("what-if").append(
+    element("h2", {}, "What if"),
+    faults.length ? row(menu("fault", "A fault", faults), keyed(takeAway, "Take away", "X"), keyed(moveHere, "Move here", "M")) : "",
+    row(
+      menu("node", "A node", run.lanes.slice(0, run.nodes)),
+      ...Object.entries({ crash: "Crash", pause: "Pause", cut: "Cut off" }).map(([kind, words]) => button(() => strike(/** @type {"crash"} */ (kind)), {}, words)),
+      element("label", {}, "at ", element("span", { id: "moment" }), " for ", element("input", { id: "lasts", type: "number", min: "0.001", step: "any", value: "1" }), " s"),
+    ),
+    element("p", { id: "status", role: "status" }),
+    element("div", { id: "comparison", hidden: "" }, element("div", { id: "results" }),
+      row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Ask ${SEEDS} seeds`))),
+  );
+  if (!run.cause) return;
+  showWhy("Other seeds are being asked, with and without each fault…");
+  ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
+}
+
+/** @type {unknown} */
+let followed;
+
+/** Lets the menus follow the chosen event. */
+export function showWhatIf() {
+  if (!explorer) return;
+  byId("moment").textContent = seconds(Math.max(0, moment()));
+  const { run, step } = state.chosen ?? {};
+  if (!run || !step || step === followed) return;
+  followed = step;
+  if (step.lane < run.nodes) field("node").value = String(step.lane);
+  const fault = run.faults.find((it) => it.seq === step.seq);
+  const index = explorer.faults.findIndex((it) => it.at === fault?.at && it.name === fault.name);
+  if (index >= 0) field("fault").value = String(index);
+}
+
+/** @param {(fault: number) => Change} change */
+function changeFault(change) {
+  showWhatIf();
+  if (!explorer?.faults.length) return;
+  const fault = Number(field("fault").value);
+  apply([...changes.filter((it) => !("fault" in it && it.fault === fault)), change(fault)]);
+}
+
+export const takeAway = () => changeFault((fault) => ({ kind: "remove", fault }));
+export const moveHere = () => changeFault((fault) => ({ kind: "move", fault, at_us: Math.max(0, moment()) }));
+export const undo = () => changes.length && apply(changes.slice(0, -1));
+
+/** @param {"crash" | "pause" | "cut"} kind */
+function strike(kind) {
+  const lasts_ms = Math.round(Number(field("lasts").value) * 1e3);
+  if (!(lasts_ms >= 1 && lasts_ms <= 1e9)) return complain("A fault lasts from 0.001 to 1,000,000 seconds.");
+  apply([...changes, { kind, node: Number(field("node").value) + 1, at_us: Math.max(0, moment()), lasts_ms }]);
+}
+
+/** The outcome comes first, because a run is much faster without a recording. @param {Change[]} next */
+async function apply(next) {
+  const own = (round += 1), [original] = state.runs;
+  try {
+    if (next.length) say("B is running…");
+    /** @type {Outcome | undefined} */
+    const outcome = next.length ? await ask("outcome", { changes: next }) : undefined;
+    if (own !== round) return;
+    [changes, state.runs, state.firstDifference] = [next, [original], -1];
+    if (state.chosen?.run !== original) state.chosen = undefined;
+    showOutcome(outcome);
+    say(outcome ? "The events of B are on their way…" : "");
+    changed();
+    if (!outcome) return;
+    /** @type {{events: Packed, cause: Cause | null}} */
+    const { events, cause } = await ask("events", { changes });
+    if (own !== round) return;
+    state.runs = [original, unpack(events, cause)];
+    showDifference();
+  } catch (error) {
+    if (own === round) complain(error);
+  }
+}
+
+/** @param {Outcome | undefined} outcome */
+function showOutcome(outcome) {
+  if (!explorer) return;
+  const original = explorer.outcome;
+  byId("comparison").hidden = !outcome;
+  byId("badges").replaceChildren(...(outcome ? [badge("A ", original), badge("B ", outcome)] : [badge("", original)]));
+  if (!outcome) return;
+  byId("title-b").textContent = `B · ${outcome.lines.join("; ")}`;
+  const rows = original.rows.map(([name, value], index) => [name, value, outcome.rows[index][1]]);
+  byId("results").replaceChildren(list(outcome.lines), table(["", "A", "B"], rows));
+}
+
+function showDifference() {
+  const [original, other] = state.runs;
+  markDifferences(state.runs);
+  select();
+  if (other.cause) byId("results").append(element("details", {}, element("summary", {}, "Why B fails"), element("ol", {}, ...other.cause.sentences.map((it) => element("li", {}, it.text)))));
+  /** @param {"all" | "shown"} which */
+  const firstOf = (which) => state.runs.flatMap((run) => run[which].steps.filter((it) => it.differs).slice(0, 1).map((step) => ({ run, step }))).sort((one, next) => one.step.at - next.step.at)[0];
+  const first = firstOf("all"), shown = firstOf("shown");
+  if (!first) return say("The two runs have the same events.");
+  state.firstDifference = first.step.at;
+  const ofKey = state.key && shown && shown.step.at > first.step.at ? `, and for ${state.key} at ${seconds(shown.step.at, 6)}` : "";
+  say(`The runs first differ at ${seconds(first.step.at, 6)}${ofKey}. They drift apart from there, so one run can pass by chance.`);
+  const alone = original.faults.filter((fault) => !other.faults.some((it) => it.at === fault.at)).flatMap((it) => stepWith(original, it.seq) ?? []);
+  const later = stepsOfCause(original).filter((step) => step.at >= first.step.at);
+  showAround(original, [...alone.slice(0, 1), first.step, (shown ?? first).step, ...later]);
+  choose((shown ?? first).run, (shown ?? first).step);
+}
+
+export async function save() {
+  if (!changes.length) return;
+  await ask("save", { changes }).then(({ file, replay }) => say(`B is saved as ${file}. Replay it with `, element("code", {}, replay)), complain);
+}
+
+async function askSeeds() {
+  const own = round, failures = [0, 0];
+  try {
+    for (let seed = 0; seed < SEEDS && own === round; seed += 1) {
+      const fails = await Promise.all([[], changes].map((some) => ask("seed", { changes: some, seed })));
+      fails.forEach((hasFailed, index) => (failures[index] += Number(hasFailed)));
+      if (own === round) say(`Of ${seed + 1} seeds, ${failures[0]} are red in A, and ${failures[1]} in B.${seed + 1 < SEEDS ? " …" : ""}`);
+    }
+  } catch (error) {
+    complain(error);
+  }
+}

@@ -1,0 +1,156 @@
+//! Says exactly what an update did to a record, so that a failure can be traced back to its cause.
+
+use cartwheel_check::WriteId;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::replica::{Change, Update};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
+
+use crate::simulator::workload::Truth;
+use crate::views::words::join;
+
+#[derive(Clone, Debug)]
+pub(crate) struct RecordChange {
+    pub before: State,
+    /// The state that another node has sent.
+    pub incoming: State,
+    pub after: State,
+    pub issued: Option<Issued>,
+    pub replacements: Vec<Replacement>,
+    /// The homes for which the record has hints after the update.
+    pub hints: Vec<NodeId>,
+    pub keeps_siblings: bool,
+    /// The homes of the key, by the ring of this node.
+    pub homes: Vec<NodeId>,
+}
+
+/// The versions of a key, each with the write of a client that made it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct State {
+    siblings: Siblings,
+    writes: Vec<Option<WriteId>>,
+}
+
+/// A coordinator has given this dot to a write.
+#[derive(Clone, Debug)]
+pub(crate) struct Issued {
+    pub write: WriteId,
+    pub dot: Dot,
+    pub context: VersionVector,
+    pub written_at: WallTime,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Replacement {
+    pub old: WriteId,
+    pub new: WriteId,
+    /// The writer of the new version had read the old one, or a version whose writer had.
+    pub is_justified: bool,
+    pub reason: Reason,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    /// The vector clock of the new version covers the old one.
+    Covered,
+    SameDot,
+    /// The bucket keeps one value, and times have decided.
+    Time,
+}
+
+impl State {
+    pub fn of(siblings: &Siblings, truth: &Truth) -> Self {
+        let writes = siblings.versions().iter().map(|version| truth.of_version(version)).collect();
+        Self { siblings: siblings.clone(), writes }
+    }
+
+    pub fn versions(&self) -> impl Iterator<Item = (WriteId, &Version)> {
+        self.writes.iter().zip(self.siblings.versions()).filter_map(|(write, it)| Some(((*write)?, it)))
+    }
+
+    pub fn version(&self, write: WriteId) -> Option<&Version> {
+        self.versions().find(|(of, _)| *of == write).map(|(_, version)| version)
+    }
+
+    pub fn has(&self, write: WriteId) -> bool {
+        self.writes.contains(&Some(write))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.siblings.is_empty()
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        !self.is_empty() && !self.siblings.is_found()
+    }
+
+    pub fn is_same(&self, other: &Self) -> bool {
+        self.siblings.is_same_set(&other.siblings)
+    }
+
+    pub fn dots(&self) -> Vec<String> {
+        self.siblings.versions().iter().map(|version| version.dot.to_string()).collect()
+    }
+
+    /// Returns a text such as `w3+w7`.
+    pub fn names(&self) -> String {
+        let name = |(write, version): (&Option<WriteId>, &Version)| {
+            let name = write.map_or_else(|| version.dot.to_string(), |write| write.to_string());
+            if version.value == Value::Tombstone { format!("the delete {name}") } else { name }
+        };
+        let names = join(self.writes.iter().zip(self.siblings.versions()).map(name), "+");
+        if names.is_empty() { "nothing".into() } else { names }
+    }
+}
+
+impl RecordChange {
+    /// The result has neither hints nor homes.
+    pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
+        let incoming = match update {
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
+            _ => State::default(),
+        };
+        let issued = update.write().zip(change.dot).and_then(|(write, dot)| {
+            let request = truth.own_request_of(write.request, &write.value);
+            Some(Issued {
+                write: truth.of_request(request)?,
+                dot,
+                context: write.context.0.clone(),
+                written_at: write.written_at,
+            })
+        });
+        let (before, after) = (State::of(before, truth), State::of(after, truth));
+        let known = before.versions().chain(incoming.versions()).map(|(write, version)| (write, version.dot));
+        let replacement = |(old, dot): (WriteId, Dot)| {
+            let covering =
+                after.versions().find(|(_, it)| it.past.contains(dot)).map(|it| (it, Reason::Covered));
+            let same = after.versions().find(|(_, it)| it.dot == dot).map(|it| (it, Reason::SameDot));
+            let later =
+                after.versions().next().filter(|_| !keeps_siblings(update)).map(|it| (it, Reason::Time));
+            let ((new, _), reason) = same.or(covering).or(later).filter(|_| !after.has(old))?;
+            Some(Replacement { old, new, is_justified: truth.has_seen(new, old), reason })
+        };
+        let replacements =
+            known.chain(issued.iter().map(|it| (it.write, it.dot))).filter_map(replacement).collect();
+        Self {
+            before,
+            incoming,
+            after,
+            issued,
+            replacements,
+            hints: Vec::new(),
+            keeps_siblings: keeps_siblings(update),
+            homes: Vec::new(),
+        }
+    }
+}
+
+fn keeps_siblings(update: &Update) -> bool {
+    match update {
+        Update::Coordinate { policy, .. } | Update::Merge { policy, .. } | Update::Salvage { policy, .. } => {
+            *policy == Policy::KeepSiblings
+        }
+        Update::CoordinateWithin { coordinate, .. } => keeps_siblings(coordinate),
+        _ => true,
+    }
+}
