@@ -17,10 +17,11 @@ const { page } = await open(await explore("shopping-cart", "--seed", "42"));
 const [plain, outcomes, diagrams] = /** @type {number[][]} */ ([[], [], []]);
 for (let round = 0; round < 5; round += 1) {
   plain.push(await milliseconds(() => cartwheel("sim", "run", "shopping-cart", "--seed", "42")));
-  await press(page, "f");
+  await page.select("#fault", String(round));
   outcomes.push(await milliseconds(() => press(page, "x").then(() => waitFor(page, "#badges", "B "))));
   diagrams.push(outcomes[round] + (await milliseconds(() => waitFor(page, "#status", "differ"))));
   await press(page, "u");
+  await page.waitForSelector("#comparison[hidden]");
 }
 for (const [name, times] of Object.entries({ outcome: outcomes, diagram: diagrams })) {
   console.log(`${name} of a changed run: ${median(times).toFixed(0)} ms, ${(median(times) / median(plain)).toFixed(1)} times \`sim run\``);

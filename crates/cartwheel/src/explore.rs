@@ -69,6 +69,9 @@ struct Question {
 pub fn run(args: Args) -> CommandResult {
     let scenario = Scenario { flaw: args.flaw, ..scenario::load(&args.scenario)? };
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
+    if args.save.exists() && !args.save.is_dir() {
+        return Err(format!("--save {}: this is a file; allowed: a directory", args.save.display()).into());
+    }
     let listener = server::bind(args.port)?;
     let report = with_progress(&scenario, |now_ns| run_watched(&scenario, seed, now_ns));
     check_size(&report)?;

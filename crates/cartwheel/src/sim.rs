@@ -84,6 +84,16 @@ pub struct OutputArgs {
 pub fn run(command: Command) -> CommandResult {
     match command {
         Command::Run { scenario, seed, output } => {
+            let is_input = |path: &&PathBuf| {
+                path.canonicalize().is_ok_and(|path| scenario.canonicalize().is_ok_and(|it| it == path))
+            };
+            if let Some(path) = output.report.iter().chain(&output.operations).find(is_input) {
+                return Err(format!(
+                    "{} is the scenario, and would be replaced; name another file",
+                    path.display()
+                )
+                .into());
+            }
             let scenario = scenario::load(&scenario)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
             run_scenario(scenario, seed, &output)

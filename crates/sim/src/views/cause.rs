@@ -40,6 +40,8 @@ pub struct Cause {
     /// The chain names these faults.
     #[serde(skip)]
     faults: Vec<Fault>,
+    #[serde(skip)]
+    stops_short: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -134,7 +136,7 @@ impl Cause {
         if cause.sentences.is_empty() {
             cause.add(trail.nearest(&mentions), symptom.cause(report));
         }
-        if !is_whole {
+        if !is_whole || cause.stops_short {
             cause.sentences.truncate(CHAIN_MAX - 1);
             cause.say("The chain ends here, because no rule of Cartwheel finds what led to this");
         }
@@ -145,6 +147,11 @@ impl Cause {
     /// Adds a sentence without an event. `text` has no full stop.
     pub fn say(&mut self, text: impl fmt::Display) {
         self.add(None, text);
+    }
+
+    /// Takes the result of a further rule.
+    fn go_on(&mut self, result: Option<()>) {
+        self.stops_short |= result.is_none();
     }
 
     fn tell(&mut self, event: &Event, text: impl fmt::Display) {

@@ -2,6 +2,7 @@
 
 use cartwheel_check::WriteId;
 
+use super::lost_writes::loses_data;
 use super::trail::{Event, Store, Trail, strikes};
 use super::{Cause, Mentions, versions};
 use crate::views::trace::Lane;
@@ -27,7 +28,7 @@ pub fn returned(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option
     cause.tell(
         event,
         format!(
-            "The version {write} of {key} came back after its delete: {node} {verb} it at {}{how}",
+            "The version {write} of {key} came back after a later delete: {node} {verb} it at {}{how}",
             event.at()
         ),
     );
@@ -38,7 +39,29 @@ pub fn returned(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option
     let reapings: Vec<Store<'_>> =
         trail.stores().take_while(|(it, _)| it.seq < event.seq).filter(is_reaping).collect();
     let of_home = |(it, change): &&Store<'_>| change.homes.iter().any(|home| Lane::of(*home) == it.lane);
-    if reaped_early(trail, *reapings.iter().find(of_home)?, Some(write), cause).is_some() {
+    let reaping = *reapings.iter().find(of_home)?;
+    if reaped_early(trail, reaping, Some(write), cause).is_some() {
+        return Some(());
+    }
+    let holder = source.filter(|_| !arrival.1.before.has(write)).map_or(node, |(_, message)| message.from);
+    let last = trail.stores_before(event, holder).find(|(_, change)| !change.after.has(write));
+    if let Some(fault) = last.and_then(|(last, _)| {
+        trail.fault(last.at_ns..event.at_ns, |it| loses_data(it) && strikes(it, holder))
+    }) {
+        let name = cause.blame(fault);
+        cause.tell(
+            fault,
+            format!("{holder} no longer had {write} until {name}, and went on with what its disk held then"),
+        );
+        cause.tell(
+            reaping.0,
+            format!(
+                "Nothing stood against it, because {} had {} at {}",
+                reaping.0.lane,
+                reaped(reaping.0)?,
+                reaping.0.at()
+            ),
+        );
         return Some(());
     }
     let (_, message) = source.filter(|_| arrival.1.before.is_empty() && arrival.1.after.has(write))?;
@@ -105,7 +128,8 @@ pub fn reaped_early(
         event,
         format!("{node} {} at {at}, while {holder}, {role}, had last stored {names}", reaped(event)?),
     );
-    _ = agreement(trail, event, holder, cause);
+    let result = agreement(trail, event, holder, cause);
+    cause.go_on(result);
     Some(())
 }
 
@@ -142,9 +166,12 @@ fn agreement(trail: &Trail, reaping: &Event, holder: Lane, cause: &mut Cause) ->
     } else if holder != leader {
         cause.tell(ask, format!("{opening}, but not {holder}"));
     }
-    let down = trail.down_at(ask, holder)?;
-    let fault = trail.fault(down.at_ns..=down.at_ns, |fault| strikes(fault, holder))?;
-    let name = cause.blame(fault);
-    cause.tell(fault, format!("{holder} was down then, since {name}"));
+    let down = trail.down_at(ask, holder);
+    if let Some(fault) =
+        down.and_then(|down| trail.fault(down.at_ns..=down.at_ns, |fault| strikes(fault, holder)))
+    {
+        let name = cause.blame(fault);
+        cause.tell(fault, format!("{holder} was down then, since {name}"));
+    }
     Some(())
 }

@@ -79,7 +79,18 @@ fn dropped_as_replaced(
     if is_reused {
         return Some(());
     }
-    let ((coordinator, _), issued) = trail.coordination(new)?;
+    let ((coordinator, change), issued) = trail.coordination(new)?;
+    if !change.keeps_siblings {
+        let setting = trail.fault(..coordinator.at_ns, |fault| {
+            matches!(fault, Fault::SetBucketProps { allow_mult: Some(false), .. })
+        });
+        let since = setting.map(|it| format!(", after {}", cause.blame(it))).unwrap_or_default();
+        cause.tell(
+            setting.unwrap_or(coordinator),
+            format!("The bucket was set to one value{since}, so a write also replaces versions that its client has not seen: a known limit"),
+        );
+        return Some(());
+    }
     let (node, at) = (coordinator.lane, coordinator.at());
     if issued.context.contains(dot) {
         let put = trail.put(new)?;
@@ -201,7 +212,7 @@ fn lost_messages(
     Some(())
 }
 
-fn loses_data(fault: &Fault) -> bool {
+pub fn loses_data(fault: &Fault) -> bool {
     let names = [
         "wipe_key",
         "wipe_disk",
@@ -253,7 +264,8 @@ fn reused_dot(trail: &Trail, dot: Dot, subject: &str, cause: &mut Cause) -> Opti
         ),
     );
     if first.lane == node {
-        _ = forgotten_count(trail, first, second, cause);
+        let result = forgotten_count(trail, first, second, cause);
+        cause.go_on(result);
     } else if let [Some(one), Some(other)] = [first, second.0].map(|it| last_start(trail, it)) {
         let [one_at, other_at] = [one, other].map(|start| seconds(start.at_ns));
         cause.tell(

@@ -9,6 +9,26 @@ use crate::views::trace::Lane;
 use crate::views::words::and;
 
 pub fn done_twice(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {
+    second_dot(trail, mentions, cause)
+        .or_else(|| cause.sentences.is_empty().then(|| unknown_request(trail, mentions, cause))?)
+}
+
+/// A delete has no value by which the simulator could tell its write under another request id.
+fn unknown_request(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {
+    let node = mentions.node(0).filter(|_| mentions.sentence.contains("no client had sent"))?;
+    let (event, _) = trail
+        .stores_at(node, mentions.time(0)?)
+        .find(|(it, _)| it.field("update") == "coordinate" && it.field("write").is_null())?;
+    let (key, at) = (trail.key(), event.at());
+    cause.tell(event, format!("{node} stored a put to {key} at {at} under a request id that no client had sent, so it could take effect twice"));
+    let forward = trail
+        .before(event)
+        .find(|it| it.sends("forward") && it.peer() == Some(node) && it.field("write").is_null())?;
+    cause.tell(forward, format!("{} had forwarded it there under that id at {}", forward.lane, forward.at()));
+    Some(())
+}
+
+fn second_dot(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {
     let stores = trail
         .stores_at(mentions.node(0)?, mentions.time(0)?)
         .filter_map(|(event, it)| Some((event, it.issued.as_ref()?)));
@@ -104,7 +124,11 @@ fn read_quorum(trail: &Trail, answer: &Event, cause: &mut Cause) -> Option<()> {
         format!(
             "It counted {} as its quorum (the R nodes that must answer a read), {word} {}",
             and(&by),
-            and(replies.iter().filter_map(said).collect::<Vec<_>>())
+            and(replies
+                .iter()
+                .filter(|it| error.is_none() || !it.field("error").is_null())
+                .filter_map(said)
+                .collect::<Vec<_>>())
         ),
     );
     let peer = error?.peer()?;

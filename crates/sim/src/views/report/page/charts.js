@@ -55,7 +55,7 @@ export function drawCharts() {
   }
   const took = bins.flatMap((bin) => bin.took), failed = bins.reduce((sum, bin) => sum + bin.failed, 0);
   const most = Math.max(1, ...bins.map((bin) => bin.took.length + bin.failed));
-  const results = `${counted(took.length + failed, "result")} ${where}; ${failed} failed (hatched)`;
+  const results = `${counted(took.length + failed, "result")}${state.key && ` for ${state.key}`} ${where}; ${failed} failed (hatched)`;
   chart("Requests", results, String(most), bins.map((bin) => (bin.took.length + bin.failed) / most), bins.map((bin) => bin.failed / most));
   const slow = bins.map((bin) => quantile(bin.took, 0.99)), slowest = Math.max(1e3, ...slow);
   const latency = took.length ? `p99, logarithmic; median ${duration(quantile(took, 0.5))} and p99 ${duration(quantile(took, 0.99))} ${where}` : `none ${where}`;

@@ -60,7 +60,7 @@ export function listen(isExplorer) {
   addEventListener("keydown", (event) => {
     const target = /** @type {HTMLElement} */ (event.target), isTyping = target.matches("input:not([type=checkbox])");
     if (event.key === "Escape" && (isTyping || target.matches("select"))) return target.blur();
-    const isOfControl = isTyping || (target.matches("select") && /^Arrow|^Enter|^[n\d]$/.test(event.key)) || (event.key === "Enter" && target.matches("button, summary"));
+    const isOfControl = isTyping || (target.matches("select") && /^Arrow|^Enter|^n$/.test(event.key)) || (event.key === "Enter" && target.matches("button, summary"));
     if (event.ctrlKey || event.metaKey || event.altKey || dialog.open || isOfControl) return;
     const shortcut = shortcuts.find(([key]) => key.toLowerCase() === (event.key === "=" ? "+" : event.key.toLowerCase()));
     if (shortcut) event.preventDefault();

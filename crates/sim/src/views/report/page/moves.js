@@ -84,8 +84,9 @@ export function follow() {
   if (run && other) choose(run, other);
 }
 
-/** Chooses the next event that names a write or a request, and begins again at the end. @param {string} word */
-export function find(word) {
+/** Chooses the next event that names a write or a request, and begins again at the end. @param {string} typed */
+export function find(typed) {
+  const word = /^[CW]\d/.test(typed) ? typed.toLowerCase() : typed;
   /** @param {Step} step */
   const names = (step) => step.message?.request === word || (step.text.includes(word) && (/\W/.test(word) || step.text.split(/\W/).includes(word)));
   if (!(state.chosen && go(1, names))) {

@@ -20,6 +20,8 @@ const SEEDS = 60;
 let explorer;
 /** @type {Change[]} */
 let changes = [];
+/** The event that was chosen when a change was made. @type {WeakMap<Change, typeof state.chosen>} */
+const choices = new WeakMap();
 /** The answers to an earlier round of changes are ignored. */
 let round = 0;
 
@@ -93,7 +95,13 @@ function changeFault(change) {
 
 export const takeAway = () => changeFault((fault) => ({ kind: "remove", fault }));
 export const moveHere = () => changeFault((fault) => ({ kind: "move", fault, at_us: Math.max(0, moment()) }));
-export const undo = () => changes.length && apply(changes.slice(0, -1));
+
+export async function undo() {
+  if (!changes.length) return say("There is no change to undo.");
+  const choice = choices.get(changes[changes.length - 1]);
+  await apply(changes.slice(0, -1));
+  if (choice?.run === state.runs[0]) choose(choice.run, choice.step);
+}
 
 /** @param {"crash" | "pause" | "cut"} kind */
 function strike(kind) {
@@ -105,6 +113,7 @@ function strike(kind) {
 /** The outcome comes first, because a run is much faster without a recording. @param {Change[]} next */
 async function apply(next) {
   const own = (round += 1), [original] = state.runs;
+  next.filter((change) => !choices.has(change)).forEach((change) => choices.set(change, state.chosen));
   try {
     if (next.length) say("B is running…");
     /** @type {Outcome | undefined} */
@@ -157,7 +166,7 @@ function showDifference() {
 }
 
 export async function save() {
-  if (!changes.length) return;
+  if (!changes.length) return say("Change something first: only a changed run can be saved.");
   await ask("save", { changes }).then(({ file, replay }) => say(`B is saved as ${file}. Replay it with `, element("code", {}, replay)), complain);
 }
 
