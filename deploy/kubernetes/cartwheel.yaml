@@ -15,13 +15,7 @@
 #   kubectl exec cartwheel-0 -- /cartwheel cluster commit
 # To remove a node, let it leave first. Decrease `replicas` only when `cluster status` shows that it has left.
 #
-# A NAME NEVER RETURNS to the cluster, and the name of a node is the name of its pod. So do not increase `replicas` again after cartwheel-3
-# has left: the new pod would never be ready, and the next rolling update would wait for it for ever. (If it has happened, decrease
-# `replicas` again.) Add such nodes with a second StatefulSet instead. Copy the one below, and change in the copy:
-#   - `metadata.name` to a name that was never used, such as cartwheel-b. Its nodes are then cartwheel-b-0, cartwheel-b-1 and so on
-#   - `replicas` to the number of additional nodes
-#   - the labels, in `matchLabels` and in the template, to { app: cartwheel, set: b }
-# The services and everything else in this file also apply to its pods, because these have the label `app: cartwheel`.
+# If you increase `replicas` again, the pod of a node that has left asks to join as a new member, with its old volume or with a new one.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -11,7 +11,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use cartwheel_node::{
-    AdminAnswer, BackupReport, BackupRequest, ChangeKind, ChangeReport, ClusterReport, CommitRequest, Report,
+    AdminAnswer, BackupReport, BackupRequest, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
+    CommitRequest, RaiseRequest, Report,
 };
 use serde::Serialize;
 
@@ -65,12 +66,12 @@ enum Command {
         name: String,
         /// The new node.
         with: String,
-        /// The member is dead: the cluster does not wait for it, and it can never return. The new node fetches the data from the other
+        /// The member is dead: the cluster does not wait for it, and its data never returns. The new node fetches the data from the other
         /// members.
         #[arg(long)]
         dead: bool,
     },
-    /// Stage the removal of a dead member, which can never return. Its partitions go to the other members.
+    /// Stage the removal of a dead member, whose data never returns. Its partitions go to the other members.
     Remove {
         /// The dead member.
         name: String,
@@ -89,6 +90,20 @@ enum Command {
         /// Commit only if the current plan has this id, which `plan` prints.
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
+        /// Commit even if a node that the change needs cannot be reached. The change then waits for that node.
+        #[arg(long)]
+        force: bool,
+    },
+    /// Stage a higher n, the number of copies of each key. It cannot be lowered again.
+    RaiseN {
+        /// The new n. The cluster needs at least this many members, together with the staged joins.
+        n: u8,
+    },
+    /// Take back the change that is copying data. The nodes that it adds leave again, and n stays as it was.
+    Cancel {
+        /// A node that the change adds, and that will not run again. It is removed with whatever it holds.
+        #[arg(long, value_name = "NAME")]
+        dead: Vec<String>,
     },
     /// Discard the staged changes.
     Clear,
@@ -156,7 +171,20 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::AntiEntropy => return print_result(json, &survey(&client).await?, show::anti_entropy),
         Command::Transfers { watch } => return transfers::run(&client, watch, json).await,
         Command::Plan => return print_staged(&client, json, &client.plan().await?).await,
-        Command::Commit { plan } => return commit(&client, json, plan).await,
+        Command::Commit { plan, force } => return commit(&client, json, plan, force).await,
+        Command::RaiseN { n } => {
+            return print_staged(
+                &client,
+                json,
+                &client.post("/cartwheel/cluster/raise-n", &RaiseRequest { n }).await?,
+            )
+            .await;
+        }
+        Command::Cancel { dead } => {
+            let response: AdminAnswer =
+                client.post("/cartwheel/cluster/cancel", &CancelRequest { dead }).await?;
+            return print_result(json, &response, |_| format!("cancelled; {}", how_to_watch(&client)));
+        }
         Command::Clear => {
             let response: AdminAnswer = client.post("/cartwheel/cluster/clear", &()).await?;
             return print_result(json, &response, |_| "the staged changes were discarded".to_owned());
@@ -198,7 +226,12 @@ async fn alive_members_to_remove(client: &Client, changes: &[ChangeReport]) -> R
 }
 
 /// Shows the plan, and then commits exactly this plan. It fails if the user expected another one.
-async fn commit(client: &Client, json: bool, expected: Option<String>) -> Result<ExitCode, String> {
+async fn commit(
+    client: &Client,
+    json: bool,
+    expected: Option<String>,
+    force: bool,
+) -> Result<ExitCode, String> {
     let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
     if let Some(expected) = expected.filter(|expected| *expected != plan.plan) {
         let now = plan.plan;
@@ -207,12 +240,16 @@ async fn commit(client: &Client, json: bool, expected: Option<String>) -> Result
     if !json {
         print_line(&show::plan(&plan, &alive_members_to_remove(client, &plan.changes).await?));
     }
-    let request = CommitRequest { plan: Some(plan.plan) };
+    let request = CommitRequest { plan: Some(plan.plan), force };
     let response: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
-    print_result(json, &response, |_| {
-        let node = quoted(client.to_string());
-        format!("committed; to follow the progress: cartwheel cluster transfers --watch --node {node}")
-    })
+    print_result(json, &response, |_| format!("committed; {}", how_to_watch(client)))
+}
+
+fn how_to_watch(client: &Client) -> String {
+    format!(
+        "to follow the progress: cartwheel cluster transfers --watch --node {}",
+        quoted(client.to_string())
+    )
 }
 
 fn print_result<T: Serialize>(

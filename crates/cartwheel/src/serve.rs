@@ -80,6 +80,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
     };
     let mut stop = pin!(stop);
     let node = settings.file.node.clone();
+    let mut settings = settings;
     let mut retries = Retries::default();
     let mut has_run = false;
     loop {
@@ -95,6 +96,19 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                     {
                         Ok(()) => continue,
                         Err(error) => return stopped_with_error(&node, &error),
+                    },
+                    Err(RunError::Gone(name)) => match cartwheel_node::set_aside(&settings) {
+                        Ok(old) => {
+                            tracing::info!(node, name, old = %old.display(), "this name has left the cluster; the node asks to join as a new member");
+                            settings.rename(&name);
+                            continue;
+                        }
+                        Err(error) => {
+                            return stopped_with_error(
+                                &node,
+                                &format!("its old data directory cannot be put aside: {error}"),
+                            );
+                        }
                     },
                     Err(error @ RunError::StoreFailed) => error.to_string(),
                     Err(error) => return stopped_with_error(&node, &error.to_string()),

@@ -83,7 +83,7 @@ fn each_output_of_a_red_campaign_explains_the_failure_and_repeats_it() {
     let title = "::error title=seed 0 of ../../cart%3A 100%25 'sure' <1> fails::Two writes got";
     assert!(annotations.starts_with(title), "{annotations}");
     let replay = format!("%0Areplay: {}", shrunk["replay"].as_str().unwrap().replace('%', "%25"));
-    assert!(annotations.lines().next().unwrap().ends_with(&replay), "{annotations}");
+    assert!(annotations.lines().next().unwrap().contains(&replay), "{annotations}");
     assert!(annotations.lines().all(|line| line.starts_with("::error ")), "no progress: {annotations}");
 }
 

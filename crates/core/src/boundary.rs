@@ -139,6 +139,10 @@ pub enum AdminOp {
     /// A request to change the metadata that all nodes store for their drivers. `None` removes an entry. Either all
     /// changes are applied, or none.
     SetMetadata { changes: Vec<(Vec<u8>, Option<MetadataValue>)> },
+    /// A request to stage a higher N.
+    StageN { n: u8 },
+    /// A request to take the current ring change back. The nodes that it has added leave again, or are removed if they are `dead`.
+    Cancel { dead: Vec<NodeId> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

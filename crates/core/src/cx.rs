@@ -311,7 +311,16 @@ impl Cx<'_> {
 
     /// Returns whether this node is a home of `key`, now or after the current ring change.
     pub fn is_home(&self, key: &Key) -> bool {
-        self.env.cluster.ring.is_home(self.me(), key.token(), self.env.config.n)
+        self.env.cluster.ring.is_home(self.me(), key.token(), self.n())
+    }
+
+    pub fn n(&self) -> u8 {
+        self.env.cluster.homes_per_key()
+    }
+
+    pub fn props_of_get(&self, key: &Key) -> EffectiveProps {
+        let props = self.effective_props(key);
+        EffectiveProps { n: props.n.min(self.env.cluster.homes_per_get()), ..props }
     }
 
     /// The properties apply where a request does not set its own.

@@ -2,6 +2,7 @@
 //! Dynamo paper).
 
 mod backup_restore;
+mod cancel;
 mod cluster;
 mod failure_detector;
 mod gossip;
@@ -16,6 +17,7 @@ mod members;
 mod metadata;
 mod plan;
 mod props;
+mod raise;
 mod register;
 mod startup;
 mod store_copies;

@@ -8,6 +8,7 @@ mod claim;
 mod layout;
 mod moves;
 mod preference;
+mod replicas;
 mod token;
 mod transition;
 
@@ -43,6 +44,8 @@ struct Table {
     members: Vec<NodeId>,
     now: Arc<Layout>,
     next: Option<(Phase, Arc<Layout>)>,
+    /// This is no part of the version, because it is the same for all rings of a cluster.
+    founding_n: Option<u8>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -134,8 +137,8 @@ impl Ring {
     #[inline]
     pub fn read_homes(&self, partition: Partition, n: u8) -> &[NodeId] {
         match &self.0.next {
-            Some((Phase::Switching, next)) => next.homes_of(partition, n),
-            Some((Phase::Copying, _)) | None => self.0.now.homes_of(partition, n),
+            Some((Phase::Switching, next)) => self.homes_in(next, partition, n),
+            Some((Phase::Copying, _)) | None => self.homes_in(&self.0.now, partition, n),
         }
     }
 
@@ -143,8 +146,8 @@ impl Ring {
     /// which may be equal.
     #[inline]
     pub fn write_home_sets(&self, partition: Partition, n: u8) -> impl Iterator<Item = &[NodeId]> {
-        let next = self.0.next.as_ref().map(|(_, next)| next.homes_of(partition, n));
-        core::iter::once(self.0.now.homes_of(partition, n)).chain(next)
+        let next = self.0.next.as_ref().map(|(_, next)| self.homes_in(next, partition, n));
+        core::iter::once(self.homes_in(&self.0.now, partition, n)).chain(next)
     }
 
     /// Checks whether `node` is a home of `token`, now or after the current ring change.
@@ -154,7 +157,7 @@ impl Ring {
 
     /// Checks whether `node` is a home of `partition`, now or after the current ring change.
     pub fn is_home_of(&self, node: NodeId, partition: Partition, n: u8) -> bool {
-        let is_home = |layout: &Layout| layout.homes_of(partition, n).contains(&node);
+        let is_home = |layout: &Layout| self.homes_in(layout, partition, n).contains(&node);
         is_home(&self.0.now) || self.0.next.as_ref().is_some_and(|(_, next)| is_home(next))
     }
 }

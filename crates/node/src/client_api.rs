@@ -38,7 +38,7 @@ pub(crate) struct ClientApi {
     pub inspector: Inspector,
     /// Only one task at a time may read through the whole store.
     pub inspecting: Arc<Semaphore>,
-    pub defaults: Defaults,
+    pub defaults: crate::current_n::CurrentN,
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,

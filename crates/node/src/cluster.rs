@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::contact::Addresses;
+use crate::generation::member_id;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
@@ -40,6 +41,9 @@ pub struct RingReport {
     /// The phase of the ring change: `settled`, `copying` or `switching`.
     pub phase: String,
     pub n: u8,
+    /// The N after the changes that are committed, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_n: Option<u8>,
     /// The lowest `n_val` of a bucket or a bucket type, if any has its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lowest_n_val: Option<u8>,
@@ -135,6 +139,9 @@ pub struct PlanReport {
     /// The number of copies of partitions that new homes have to fetch. Each partition has N homes, and the owner is one
     /// of them.
     pub copies: usize,
+    /// The N after the commit, if that is higher than before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub n: Option<u8>,
 }
 
 /// A partition that changes its owner.
@@ -162,6 +169,23 @@ pub struct CommitRequest {
     /// is `None`, the node commits whatever is staged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<String>,
+    /// The change is committed even if it has to wait for a node that cannot be reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RaiseRequest {
+    pub n: u8,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CancelRequest {
+    /// These newcomers are removed, instead of handing over what they hold.
+    #[serde(default)]
+    pub dead: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,6 +195,8 @@ pub struct AdminAnswer {
     pub plan: Option<PlanReport>,
     /// The reason why the staged changes cannot be committed at present.
     pub problem: Option<AdminError>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staged_n: Option<u8>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -201,12 +227,12 @@ pub(crate) fn phase_name(phase: Phase) -> &'static str {
 pub(crate) struct Names<'a>(pub &'a Cluster);
 
 impl Names<'_> {
-    fn of(self, node: NodeId) -> String {
+    pub fn of(self, node: NodeId) -> String {
         let name = self.0.members.get(&node).map(|member| &member.contact.value.name);
         name.filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
     }
 
-    fn all(self, nodes: &[NodeId]) -> Vec<String> {
+    pub fn all(self, nodes: &[NodeId]) -> Vec<String> {
         nodes.iter().map(|node| self.of(*node)).collect()
     }
 
@@ -237,7 +263,8 @@ impl ClusterReport {
             cluster.members.keys().map(|node| member(cluster, *node, seen(node), &transfers)).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let (all, done) = cluster.transfers();
-        let homes = |partition| names.all(ring.partition_preference_list(partition, cluster.n).homes());
+        let homes =
+            |partition| names.all(ring.partition_preference_list(partition, cluster.homes_per_key()).homes());
         Self {
             cluster: cluster_name.to_owned(),
             identity: cluster.id().map(|id| id.to_string()),
@@ -247,7 +274,8 @@ impl ClusterReport {
                 epoch: ring.epoch().0,
                 fingerprint: format!("{:016x}", ring.version().fingerprint),
                 phase: ring.phase().map_or("settled", phase_name).to_owned(),
-                n: cluster.n,
+                n: cluster.homes_per_get(),
+                next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
                 lowest_n_val: lowest_n_val(cluster),
                 owners: names.all(ring.owners()),
                 next_owners: ring.next_owners().map(|owners| names.all(owners)),
@@ -340,7 +368,7 @@ impl ChangeReport {
     }
 
     pub(crate) fn to_change(&self, cluster: &Cluster) -> Result<(NodeId, Change), AdminError> {
-        let node = NodeId::from_name(&self.node);
+        let node = member_id(cluster, &self.node);
         let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
         let is_replace = self.change == ChangeKind::Replace;
         let misplaced = [
@@ -375,7 +403,7 @@ impl ChangeReport {
                     AdminError::new("invalid", "replace: with, the name of the newcomer, is needed")
                 })?;
                 let departure = if self.dead { Departure::Dead } else { Departure::Alive };
-                Change::Replace { with: NodeId::from_name(with), departure }
+                Change::Replace { with: member_id(cluster, with), departure }
             }
         };
         Ok((node, change))
@@ -412,7 +440,8 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
     let kind = match error {
         PlanError::UnknownNode(_) => "unknown_node",
         PlanError::Status { .. } => "status",
-        PlanError::Weight => "invalid",
+        PlanError::Weight | PlanError::N { .. } => "invalid",
+        PlanError::NotCopying | PlanError::Departs(_) => "not_cancellable",
         PlanError::TooFewMembers { .. } => "too_few_members",
         PlanError::NothingToDo => "nothing_to_do",
         PlanError::Moving => "moving",
@@ -435,12 +464,15 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         }
         PlanError::Status { node, status, needed } => {
             let advice = match status.is_gone() && is_new(*node) {
-                true => "; a name never returns; start the node under another name",
+                true => {
+                    "; start the node again, with an empty data directory if it was removed, and it asks to join anew"
+                }
                 false => "",
             };
             format!("{} is {status}; it must be {needed}{advice}", names.of(*node))
         }
         PlanError::OldRelease(node) => format!("{} {}", names.of(*node), PlanError::OLD_RELEASE),
+        PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
         other => other.to_string(),
     };
     AdminError { why: Some(Box::new(error.clone())), ..AdminError::new(kind, message) }
@@ -452,6 +484,7 @@ impl AdminAnswer {
             staged: changes(cluster, &cluster.staged.value),
             plan: plan.map(|plan| PlanReport::of(cluster, plan)),
             problem,
+            staged_n: cluster.staged_n(),
         }
     }
 }
@@ -483,6 +516,7 @@ impl PlanReport {
             moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
             balance,
             copies: fetches.values().sum(),
+            n: plan.raised_n().map(|[_, after]| after),
         }
     }
 }

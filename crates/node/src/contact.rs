@@ -29,8 +29,15 @@ impl Addresses {
     }
 
     pub fn contact(&self, name: &str) -> Contact {
-        Contact { name: name.to_owned(), address: self.text() }
+        Contact { name: name.to_owned(), address: format!("{},{RAISE_FIELD}", self.text()) }
     }
+}
+
+/// By this field, a member tells that it takes N from the ring.
+const RAISE_FIELD: &str = "n=ring";
+
+pub(crate) fn can_raise_n(contact: &Contact) -> bool {
+    contact.address.split(',').any(|field| field == RAISE_FIELD)
 }
 
 #[cfg(test)]

@@ -151,7 +151,7 @@ impl EventLog {
             _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
             MemberStatus::Removed => {
                 tracing::warn!(
-                    "this node was removed from the cluster: it refuses clients and cannot rejoin; stop it"
+                    "this node was removed from the cluster: it refuses clients; stop it, and empty its data directory if it is to join again"
                 );
             }
             MemberStatus::Left => {

@@ -19,6 +19,7 @@ mod config;
 mod connection_limiter;
 mod contact;
 mod counters;
+mod current_n;
 pub mod degraded;
 mod disk;
 mod endpoint;
@@ -27,6 +28,7 @@ mod flight;
 mod frame;
 #[doc(hidden)]
 pub mod fuzzing;
+mod generation;
 mod half_closed;
 mod handshake;
 mod http;
@@ -56,8 +58,8 @@ mod write_timeout;
 
 pub use cartwheel_store::{Novelty, VerifiedBackup, create_private_directory};
 pub use cluster::{
-    AdminAnswer, AdminError, BalanceReport, ChangeKind, ChangeReport, ClusterReport, CommitRequest,
-    MemberReport, MoveReport, PlanReport, RingReport, TransferReport,
+    AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
+    CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport, TransferReport,
 };
 pub use config::{
     ClientTls, ConfigFile, FlightValues, LogFormat, Member, PeerTls, QuorumSetting, ReadPolicySetting,

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -59,6 +59,8 @@ pub(crate) struct Peer {
     reconnect_requested: Notify,
     peer_returned: Notify,
     pub connects: AtomicU64,
+    /// The last connection or attempt has failed, and none has succeeded since.
+    pub has_failed: AtomicBool,
     pub planted_bug: Option<PlantedBug>,
 }
 
@@ -75,6 +77,7 @@ impl Peer {
             reconnect_requested: Notify::new(),
             peer_returned: Notify::new(),
             connects: AtomicU64::default(),
+            has_failed: AtomicBool::default(),
             planted_bug: None,
         }
     }
@@ -196,6 +199,7 @@ pub(crate) async fn run(
             Ok(connection) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
+                peer.has_failed.store(false, Ordering::Relaxed);
                 (backoff, last_failure) = (BACKOFF_MIN, String::new());
                 tokio::select! {
                     biased; // Write nothing more to a connection that is to be replaced.
@@ -218,6 +222,7 @@ pub(crate) async fn run(
                 error
             }
         };
+        peer.has_failed.store(true, Ordering::Relaxed);
         // Log a repeated failure only once, because a peer may be down for days.
         let failure = reason.to_string();
         if failure != last_failure {

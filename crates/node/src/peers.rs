@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use crate::config::Settings;
 use crate::contact::Addresses;
 use crate::endpoint::Endpoint;
+use crate::generation::base_name;
 use crate::handshake::{Caller, Credentials};
 use crate::peer::{self, Peer};
 use crate::peer_listener::PeerInput;
@@ -66,7 +67,7 @@ impl Peers {
             links_made: 0,
             planted_bug: settings.planted_bug,
         };
-        for member in file.members.iter().filter(|member| member.name != file.node) {
+        for member in file.members.iter().filter(|member| member.name != base_name(&file.node)) {
             peers.link(&member.name, member.peer.clone());
             peers.roster.add(NodeId::from_name(&member.name));
         }
@@ -157,6 +158,12 @@ impl Peers {
         if let Some(link) = self.links.get(&node) {
             link.peer.retry_now();
         }
+    }
+
+    pub fn has_failed(&self, node: NodeId) -> bool {
+        self.links
+            .get(&node)
+            .is_some_and(|link| link.peer.has_failed.load(std::sync::atomic::Ordering::Relaxed))
     }
 
     pub fn name(&self, node: NodeId) -> String {

@@ -8,6 +8,7 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
 
 use crate::config::Settings;
+use crate::generation::base_name;
 use crate::start::open_store;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,10 +21,14 @@ pub enum RestoreTarget<'a> {
 /// Copies a backup to the data directory of the node with these `settings`. The node must be stopped and have no data.
 /// After an error, nothing was changed.
 pub fn restore(settings: &Settings, backup: &Path, target: RestoreTarget) -> Result<(), String> {
-    let file = &settings.file;
     let path = backup.display();
     let owner = Store::owner(backup).map_err(|error| error.to_string())?;
     let owner = owner.ok_or_else(|| format!("{path} is not a backup: it has no identity"))?;
+    let mut settings = settings.clone();
+    if base_name(&owner.node) == settings.file.node {
+        settings.rename(&owner.node);
+    }
+    let file = &settings.file;
     check_names(&owner, &file.cluster, &file.node, target).map_err(|why| format!("{path}: {why}"))?;
     let configured: Vec<NodeId> = file.members.iter().map(crate::config::Member::id).collect();
     let own = settings.core.node;
@@ -59,7 +64,7 @@ pub fn read_back(
         format!("{} has no data of a cluster; let the node run for some seconds, and stop it", data.display())
     };
     Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
-    let mut store = open_store(settings).map_err(|error| match error {
+    let mut store = open_store(&settings.of_data()).map_err(|error| match error {
         OpenError::InUse { .. } => format!("{error}; stop the node first"),
         error => error.to_string(),
     })?;

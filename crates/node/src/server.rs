@@ -3,6 +3,7 @@
 
 mod admin;
 mod listings;
+mod plans;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,8 +26,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::cluster::{AdminError, ClusterReport};
 use crate::contact::Addresses;
 use crate::counters::CounterHistory;
+use crate::current_n::CurrentN;
 use crate::events::EventLog;
 use crate::flight::Flight;
+use crate::generation::next_name;
 use crate::peer_listener::PeerInput;
 use crate::peers::Peers;
 use crate::planted_bugs::PlantedBug;
@@ -118,6 +121,9 @@ pub(crate) struct Server {
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
     pub data: PathBuf,
+    pub current_n: CurrentN,
+    /// The node started with nothing that it would lose if it joined as a new member.
+    pub may_rejoin: bool,
 }
 
 impl Server {
@@ -125,6 +131,7 @@ impl Server {
     /// store, so that the caller can close it.
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
+        self.stop_if_gone();
         // The store's first completion reports how much data it has. It must be the first input, because the core
         // compares the messages of peers with it.
         for completion in inputs.completions.try_recv().unwrap_or_default() {
@@ -196,7 +203,7 @@ impl Server {
 
     fn log_when_ready(&mut self) {
         if !self.has_logged_ready && self.node.status().serves() {
-            self.has_logged_ready = true;
+            (self.has_logged_ready, self.may_rejoin) = (true, false);
             tracing::info!(node = self.about.node, "ready: takes client requests");
         }
     }
@@ -300,12 +307,23 @@ impl Server {
         match event {
             Event::Suspected { node } => self.reconnect(*node),
             Event::Alive { node } => self.peers.retry_now(*node),
-            Event::MemberChanged { node, status } => self.peers.on_status(*node, *status),
+            Event::MemberChanged { node, status } => {
+                self.peers.on_status(*node, *status);
+                self.stop_if_gone();
+            }
+            Event::RingChanged { .. } => self.current_n.set(self.node.status().cluster().homes_per_key()),
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
             Event::MetadataChanged => self.security.publish(self.node.status().cluster(), &self.data),
             _ => {}
         }
         self.events.log(event, |node| self.peers.name(node));
+    }
+
+    fn stop_if_gone(&mut self) {
+        let status = self.node.status();
+        if self.may_rejoin && status.cluster().is_gone(NodeId::from_name(&self.about.node)) {
+            self.stop_reason = Some(RunError::Gone(next_name(status.cluster(), &self.about.node)));
+        }
     }
 
     /// Returns the preference list of `key`: its homes in order. Fallbacks replace the suspected homes.

@@ -7,10 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cartwheel_core::membership::{BootId, Cluster};
+use cartwheel_core::membership::{BootId, Cluster, MemberStatus};
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{Boot, Node, Outbox};
-use cartwheel_riak::http::Defaults;
 use cartwheel_riak::index;
 use cartwheel_store::{
     Identity, Indexing, OpenError, OpenedStore, SalvageReport, ScrubSettings, Store, StoreHandle,
@@ -25,9 +24,11 @@ use crate::client_port::{ClientPort, Protocol};
 use crate::config::Settings;
 use crate::connection_limiter::ConnectionLimiter;
 use crate::counters::CounterHistory;
+use crate::current_n::CurrentN;
 use crate::degraded;
 use crate::events::EventLog;
 use crate::flight::Flight;
+use crate::generation::base_name;
 use crate::handshake::Credentials;
 use crate::metrics::Metrics;
 use crate::peer_listener::{self, Inbox};
@@ -57,7 +58,10 @@ pub enum StartError {
     /// [`salvage`] recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
-    #[error("{key} = {asked}: this node's cluster was founded with {key} = {kept}, which cannot change")]
+    #[error(
+        "{key} = {asked}: this node's cluster was founded with {key} = {kept}, which cannot change{}",
+        raise_advice(key)
+    )]
     Shape { key: &'static str, asked: u32, kept: u32 },
     #[error("tls: {0}")]
     Tls(String),
@@ -67,6 +71,10 @@ pub enum StartError {
     Security(String),
     #[error("cannot start the store's threads: {0}")]
     Threads(io::Error),
+}
+
+fn raise_advice(key: &str) -> &'static str {
+    if key == "n" { "; `cartwheel cluster raise-n` gives each key more copies" } else { "" }
 }
 
 impl StartError {
@@ -89,6 +97,9 @@ pub enum RunError {
         "its data lacks writes that it had at start {seen}: it is an old copy, or its disk has lost data; this was start {number}"
     )]
     Outdated { seen: u64, number: u64 },
+    /// The node has no data, and its name has left the cluster. It can join again under the name of this generation.
+    #[error("its name has left the cluster; it can join again as {0}")]
+    Gone(String),
     /// The node has a bug, or a contract was broken. If the node had continued, it could have acknowledged writes that
     /// are not durable.
     #[error("the node broke down: {0}")]
@@ -123,6 +134,7 @@ pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNo
 }
 
 async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
+    let settings = settings.of_data();
     let http = listen("http", settings.file.http).await?;
     let peer = listen("peer", settings.file.peer).await?;
     let https = listen_if_set("https", settings.file.https).await?;
@@ -143,13 +155,14 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
+    let current_n = CurrentN::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
         inspector: store.inspector(),
         damaged_files: Arc::clone(&settings.damaged_files),
         inspecting: Arc::new(Semaphore::new(1)),
-        defaults: Defaults { n: settings.core.n },
+        defaults: current_n.clone(),
         node: file.node.clone(),
         metrics: Metrics::new(),
         backups: file.backups.clone(),
@@ -163,7 +176,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     });
     let inbox = Inbox { credentials, roster: peers.roster.clone(), rejections, peer_inputs };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, security);
+    let server = server(&settings, boot, store, peers, security, current_n);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
     let (https_address, pb_address) = (address_of(&https), address_of(&pb));
     let http_address = http.local_addr().unwrap_or(file.http);
@@ -223,7 +236,7 @@ pub fn check_files(settings: &Settings) -> Result<(), StartError> {
 
 fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
     let file = &settings.file;
-    let peers = Transport::for_peers(file.tls.as_ref(), &file.node).map_err(StartError::Tls)?;
+    let peers = Transport::for_peers(file.tls.as_ref(), base_name(&file.node)).map_err(StartError::Tls)?;
     let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
     let gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
     Ok((Certificates { peers, clients }, gate))
@@ -276,6 +289,7 @@ async fn listen_if_set(
 /// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
 /// is unchanged.
 pub fn salvage(settings: &Settings) -> Result<String, StartError> {
+    let settings = &settings.of_data();
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
     let SalvageReport { records, gaps, kept_as } = Store::salvage(&settings.file.data, &identity)?;
     let kept_as = kept_as.display();
@@ -346,6 +360,7 @@ fn server(
     store: StoreHandle,
     peers: Peers,
     security: SharedPolicy,
+    current_n: CurrentN,
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
         let node = &settings.file.node;
@@ -371,17 +386,18 @@ fn server(
     let node = Node::new(settings.core.clone(), boot.clone(), now, &mut out);
     // Publish users and grants before the node answers its first client.
     security.publish(node.status().cluster(), &settings.file.data);
-    if let Some(final_status) =
-        node.status().cluster().status(settings.core.node).filter(|status| status.is_gone())
-    {
+    let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
+    if saved_status == Some(Some(MemberStatus::Removed)) {
         tracing::warn!(
-            status = %final_status,
-            "this node is no longer a member, and cannot rejoin under this name: it refuses clients; stop it"
+            "this node was removed, so it refuses clients; stop it, and empty its data directory if it is to join again"
         );
     }
+    let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
     Server {
         node,
+        current_n,
+        may_rejoin,
         flight,
         clock,
         now,

@@ -469,6 +469,9 @@ fn skip_reason(fault: &Fault) -> &'static str {
         Fault::SetBucketProps { .. } | Fault::SetProps { .. } | Fault::SetType { .. } => {
             "runs on real nodes do not set properties"
         }
+        Fault::RaiseN { .. } | Fault::Cancel { .. } => {
+            "runs on real nodes neither raise N nor cancel changes"
+        }
         Fault::ClockJump { .. } => "libfaketime is not installed",
         Fault::DiskFull { .. } => "the node has no small disk of its own, which needs root",
         _ => "the nodes use the machine's real disk",

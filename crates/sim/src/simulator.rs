@@ -119,7 +119,7 @@ pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
 /// - `CopyDisks` serves the faults that restore an old copy later.
 /// - On `StartOver`, a node that has found its disk to be an old copy starts again on an empty disk.
 /// - `Copy` belongs to a second process, which runs on a copy of the disk of the node `of`.
-/// - `MembershipTask` and `SettingTask` are an operator's next attempt to change members or properties.
+/// - `MembershipTask`, `SettingTask` and `PlanTask` are an operator's next attempt to change members, properties or N.
 #[derive(Debug)]
 pub(crate) enum Event {
     Deliver { from: u32, to: u32, traffic: Traffic, message: Message },
@@ -145,6 +145,7 @@ pub(crate) enum Event {
     Copy { of: u32, start: u32, event: CopyEvent },
     MembershipTask { task: usize, attempt: u32 },
     SettingTask { task: usize },
+    PlanTask { task: usize },
     BeginListing,
     Application(Box<AppInput>),
     ContinueListing { node: u32, start: u32, call: CallId },
@@ -209,7 +210,7 @@ impl<'a> Simulator<'a> {
             scenario,
             seed,
             streams,
-            rings: Rings::new(ring),
+            rings: Rings::new(ring.with_founding_n(cluster.n), scenario.n_max()),
             now: 0,
             queue: queue::Queue::new(),
             processes: (0..nodes).map(process).collect(),
@@ -391,6 +392,7 @@ impl<'a> Simulator<'a> {
             Event::Copy { of, start, event } => self.on_copy(of, start, &event),
             Event::MembershipTask { task, attempt } => self.attempt_membership_task(task, attempt),
             Event::SettingTask { task } => self.attempt_setting_task(task),
+            Event::PlanTask { task } => self.attempt_plan_task(task),
             Event::BeginListing => self.begin_regular_listing(),
             Event::ContinueListing { node, start, call } => self.continue_listing(node, start, call),
         }
@@ -400,7 +402,7 @@ impl<'a> Simulator<'a> {
         let snapshot = ClusterSnapshot {
             at_ns: self.now,
             rings: &self.rings,
-            n: self.scenario.cluster.n,
+            n: self.rings.n,
             truth: self.clients.truth(),
             processes: &self.processes,
             network: &self.network,

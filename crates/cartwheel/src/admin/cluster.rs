@@ -57,7 +57,7 @@ pub async fn run(command: Command, client: &Client) -> Result<ExitCode, String> 
         Command::Plan => return print_staged(client, false, &client.plan().await?).await,
         Command::Commit => {
             let plan = client.plan().await?.plan.ok_or("no changes are staged")?;
-            let request = CommitRequest { plan: Some(plan.plan) };
+            let request = CommitRequest { plan: Some(plan.plan), force: false };
             let _: AdminAnswer = client.post("/cartwheel/cluster/commit", &request).await?;
             return print_success(&"Cluster changes committed");
         }

@@ -49,11 +49,12 @@ fn or_dash(text: &str) -> &str {
 
 pub fn headline(cluster: &ClusterReport) -> String {
     let ClusterReport { cluster: name, node, ring, .. } = cluster;
-    let RingReport { epoch, fingerprint, phase, n, owners, .. } = ring;
+    let RingReport { epoch, fingerprint, phase, n, next_n, owners, .. } = ring;
     let short = fingerprint.get(..8).unwrap_or(fingerprint);
     let TransferReport { all, done } = cluster.transfers;
     let progress = if all == 0 { String::new() } else { format!(" ({done} of {all} transfers done)") };
-    let shape = format!("{} partitions, n = {n}", owners.len());
+    let raised = next_n.map(|next| format!(" -> {next}")).unwrap_or_default();
+    let shape = format!("{} partitions, n = {n}{raised}", owners.len());
     let recovering: Vec<&str> =
         cluster.members.iter().filter(|it| it.recovering).map(|it| it.name.as_str()).collect();
     let state = match phase.as_str() {
@@ -90,6 +91,7 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     if !plan.changes.is_empty() {
         lines.push(staged_changes(&plan.changes));
     }
+    lines.extend(plan.n.map(|n| format!("n is raised to {n}, and cannot be lowered again")));
     let mut balance = Table::new(["node", "owns", "then", "fetches"]);
     for node in &plan.balance {
         balance.row(&[&node.node, &node.before, &node.after, &node.fetches]);
@@ -116,13 +118,16 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
 }
 
 pub fn admin_response(response: &AdminAnswer, alive_but_removed: &[String]) -> String {
-    let staged = staged_changes(&response.staged);
+    let mut staged = staged_changes(&response.staged).trim_end().to_owned();
+    staged.extend(response.staged_n.map(|n| format!("\n  n is raised to {n}")));
     match (&response.plan, &response.problem) {
         (Some(planned), _) => {
             format!("{}\ncommit it: cartwheel cluster commit", plan(planned, alive_but_removed))
         }
         (None, Some(problem)) => format!("{staged}\nthese changes cannot be committed: {}", problem.message),
-        (None, None) if response.staged.is_empty() => "no changes are staged".to_owned(),
+        (None, None) if response.staged.is_empty() && response.staged_n.is_none() => {
+            "no changes are staged".to_owned()
+        }
         (None, None) => staged,
     }
 }

@@ -4,6 +4,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
+use cartwheel_node::MemberReport;
 use indicatif::{MultiProgress, ProgressBar};
 use serde::Serialize;
 
@@ -13,6 +14,8 @@ use crate::output::{print_progress, progress_bar};
 use crate::table::Table;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The members notice within this many polls that a node has stopped.
+const DOUBTFUL_POLLS_MAX: u32 = 30;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 struct NodeTransfers {
@@ -39,6 +42,8 @@ struct Transfers {
     all: usize,
     done: usize,
     nodes: Vec<NodeTransfers>,
+    /// What has yet to happen, in sentences.
+    waits_for: Vec<String>,
 }
 
 impl Transfers {
@@ -65,17 +70,24 @@ impl Transfers {
                 }),
             }
         };
+        let nodes: Vec<_> = survey.nodes.iter().map(node_transfers).collect();
         Self {
             phase: cluster.ring.phase.clone(),
             epoch: cluster.ring.epoch,
             all: cluster.transfers.all,
             done: cluster.transfers.done,
-            nodes: survey.nodes.iter().map(node_transfers).collect(),
+            waits_for: waits_for(survey, &nodes),
+            nodes,
         }
     }
 
     fn is_finished(&self) -> bool {
-        self.phase == "settled" && self.nodes.iter().all(|node| node.is_idle && node.status != "leaving")
+        self.phase == "settled" && self.waits_for.is_empty()
+    }
+
+    fn unasked(&self) -> impl Iterator<Item = (&String, &String)> {
+        let members = self.nodes.iter().filter(|node| node.status != "joining");
+        members.filter_map(|node| Some((&node.node, node.silent.as_ref()?)))
     }
 
     fn handoff_open(&self) -> usize {
@@ -83,14 +95,48 @@ impl Transfers {
     }
 }
 
+fn waits_for(survey: &Survey, nodes: &[NodeTransfers]) -> Vec<String> {
+    let ring = &survey.cluster.ring;
+    let members =
+        survey.cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
+    let wait = |member: &MemberReport| {
+        let (name, node) = (&member.name, nodes.iter().find(|node| node.node == member.name)?);
+        // A member that this command cannot reach may still be running, which the other members then know.
+        let is_missing = node.silent.is_some() && !["alive", "self"].contains(&member.seen.as_str());
+        Some(if is_missing {
+            let way_out = if ring.phase == "copying" { ", or `cancel` the change" } else { "" };
+            format!("{name} does not answer: start it, or `remove` it if it is dead{way_out}")
+        } else if !member.knows_ring {
+            format!("{name} has not confirmed epoch {}", ring.epoch)
+        } else if node.fetched < node.to_fetch {
+            format!("{name} has fetched {} of {} partitions", node.fetched, node.to_fetch)
+        } else if node.handoff_open > 0 {
+            format!("{name} has {} partitions to scan", node.handoff_open)
+        } else if member.status == "leaving" {
+            format!("{name} has not left yet")
+        } else if !node.is_idle {
+            format!("{name} is still working")
+        } else {
+            return None;
+        })
+    };
+    members.filter_map(wait).collect()
+}
+
 pub async fn run(client: &Client, watch: bool, json: bool) -> Result<ExitCode, String> {
     if watch {
         let last = wait_until_finished(client).await?;
-        return print_result(json, &last, |_| format!("all transfers have finished; epoch {}", last.epoch));
+        return print_result(json, &last, |_| {
+            let unasked = last.unasked().map(|(name, why)| {
+                format!("\nthe members reach {name}, but this command could not ask it: {why}")
+            });
+            format!("all transfers have finished; epoch {}{}", last.epoch, String::from_iter(unasked))
+        });
     }
     let survey = survey(client).await?;
     print_result(json, &Transfers::from_survey(&survey), |transfers| {
-        let shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
+        let mut shown = format!("{}\n{}", show::headline(&survey.cluster), table(transfers));
+        shown.extend(transfers.waits_for.iter().map(|it| format!("\nwaiting: {it}")));
         show::with_unreachable_nodes(shown, &survey.nodes)
     })
 }
@@ -116,18 +162,20 @@ fn table(transfers: &Transfers) -> Table {
 
 async fn wait_until_finished(client: &Client) -> Result<Transfers, String> {
     let bars = ProgressBars::new();
-    let mut last_printed = None;
+    let (mut last_printed, mut doubtful_polls) = (None, 0);
     loop {
         let now = Transfers::from_survey(&survey(client).await?);
         bars.show(&now);
         if bars.all.is_hidden() && last_printed.as_ref() != Some(&now) {
             let (Transfers { phase, epoch, all, done, .. }, open) = (&now, now.handoff_open());
+            let waits: String = now.waits_for.iter().map(|it| format!("; {it}")).collect();
             print_progress(&format!(
-                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan"
+                "epoch {epoch}, {phase}: {done}/{all} transfers, {open} partitions to scan{waits}"
             ));
             last_printed = Some(now.clone());
         }
-        if now.is_finished() {
+        doubtful_polls = if now.is_finished() { doubtful_polls + 1 } else { 0 };
+        if now.is_finished() && (now.unasked().next().is_none() || doubtful_polls > DOUBTFUL_POLLS_MAX) {
             // Errors are ignored, because the terminal may be gone.
             _ = bars.all.clear();
             return Ok(now);
@@ -147,7 +195,7 @@ impl ProgressBars {
         let all = MultiProgress::new();
         let bar = |template: &str| all.add(progress_bar(Some(0), template));
         let fetches_bar = bar("fetched by new homes  {bar:40} {pos}/{len}  {msg}");
-        let handoff_bar = bar("scanned               {bar:40} {pos}/{len}");
+        let handoff_bar = bar("scanned               {bar:40} {pos}/{len}\n{msg}");
         Self { all, fetches_bar, handoff_bar }
     }
 
@@ -162,6 +210,7 @@ impl ProgressBars {
         self.fetches_bar.set_message(format!("epoch {}, {}", now.epoch, now.phase));
         let pending = now.handoff_open() as u64;
         let total = self.handoff_bar.length().unwrap_or(0).max(pending);
+        self.handoff_bar.set_message(now.waits_for.join("\n"));
         self.handoff_bar.set_length(total);
         self.handoff_bar.set_position(total - pending);
     }

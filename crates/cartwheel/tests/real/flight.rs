@@ -101,7 +101,14 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     let page = cluster.dir.path().join("flight.html");
     successful_output(&replay(&dirs, &["--report", page.to_str().expect("a path")]));
     let page = fs::read_to_string(page).expect("a page");
-    assert!(page.contains("Flight of n1 n2 n3") && page.contains("secret butter"));
+    assert!(page.contains("Flight of n1 n2 n3") && events_of(&page).contains("secret butter"));
+}
+
+fn events_of(page: &str) -> String {
+    let (_, tag) = page.split_once("id=\"events\"").expect("events");
+    let packed = tag.split(['>', '<']).nth(1).expect("their text");
+    let packed = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, packed.trim()).expect("base64");
+    String::from_utf8(miniz_oxide::inflate::decompress_to_vec_zlib(&packed).expect("zlib")).expect("text")
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod deploy;
 mod dev;
 mod flight;
 mod formats;
+mod growing;
 mod http;
 mod http_golden;
 mod https;

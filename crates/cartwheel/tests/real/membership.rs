@@ -17,11 +17,11 @@ const KEYS: usize = 150;
 /// The number of writes that must be acknowledged during or after each change.
 const ACKED_PER_CHANGE: usize = 40;
 
-fn cluster_report(node: &Node) -> ClusterReport {
+pub fn cluster_report(node: &Node) -> ClusterReport {
     node.get_page("cluster")
 }
 
-fn member_status(report: &ClusterReport, name: &str) -> String {
+pub fn member_status(report: &ClusterReport, name: &str) -> String {
     report.members.iter().find(|member| member.name == name).map(|it| it.status.clone()).unwrap_or_default()
 }
 
@@ -59,7 +59,7 @@ impl Cluster {
         self.nodes.iter().filter(|node| node.is_running())
     }
 
-    fn wait_until_quiet(&self) {
+    pub fn wait_until_quiet(&self) {
         for node in self.running() {
             wait_until(&format!("nothing moves at {}", node.name), || {
                 let status = node.status();
@@ -73,7 +73,7 @@ impl Cluster {
 
 /// Checks that the homes of each partition all have the same number of keys, that there are `keys` keys in total, and that no other node
 /// has any keys.
-fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
+pub fn check_placement(cluster: &Cluster, keys: usize) -> Result<(), String> {
     let homes = cluster_report(&cluster.nodes[0]).ring.homes;
     let mut found: BTreeMap<u32, BTreeMap<String, u64>> = BTreeMap::new();
     for node in cluster.running() {
@@ -162,7 +162,6 @@ fn assert_removed_member_is_refused(cluster: &mut Cluster) {
     assert_eq!(refused.status.code(), Some(1));
     let again = cluster.nodes[0].cluster_command(&["join", "n2"]);
     let why = String::from_utf8_lossy(&again.stderr).into_owned();
-    let expected =
-        "n2 is removed; it must be joining; a name never returns; start the node under another name";
+    let expected = "n2 is removed; it must be joining; start the node again, with an empty data directory if it was removed";
     assert!(why.contains(expected), "{why}");
 }

@@ -25,7 +25,7 @@ impl ExchangeServer {
         let can_read = |partition: Partition| {
             cx.storage_has_room()
                 && partition.0 < ring.partitions()
-                && ring.is_home_of(cx.me(), partition, cx.env.config.n)
+                && ring.is_home_of(cx.me(), partition, cx.n())
         };
         match question {
             AntiEntropyMessage::Compare { op, partition, nodes: theirs }

@@ -72,6 +72,10 @@ pub(crate) type ReturnedPut = Option<(Caller, PutRequest)>;
 pub(crate) type OrphanedPut = Option<(Caller, PutRequest, Siblings, Dot)>;
 
 impl ForwardedPuts {
+    pub fn requests(&self) -> impl Iterator<Item = &PutRequest> {
+        self.running.values().map(|forward| &forward.put)
+    }
+
     pub fn running(&self) -> usize {
         self.running.len()
     }

@@ -33,6 +33,7 @@ use core::time::Duration;
 
 use super::conditional::ConditionalPut;
 use super::digests::{ExpectedReply, states_to_request};
+use super::put::PutRequest;
 use super::quorum::{GetNeeds, Needs, NotFoundRules, Role, Tally};
 use super::read_plans::ReadPlanner;
 use crate::boundary::{Answer, ClientError, Event, QuorumKind, WriteOptions};
@@ -169,6 +170,12 @@ impl Gets {
         self.running.values().filter(|get| get.caller.is_some()).map(|get| get.ring).min()
     }
 
+    pub fn conditional_puts(&self) -> impl Iterator<Item = &PutRequest> {
+        self.running.values().filter_map(|get| {
+            if let GetCaller::Condition(it) = get.caller.as_ref()? { Some(&it.put) } else { None }
+        })
+    }
+
     pub fn key_of(&self, op: OpId) -> Option<Key> {
         self.running.get(&op).map(|get| get.key.clone())
     }
@@ -190,7 +197,7 @@ impl Gets {
         let GetNeeds { needs, not_found } = get_needs;
         let list = cx.preference_list(&key, needs.n);
         let home_counts = home_counts(cx, &key, needs.n);
-        let has_other_homes = needs.n < cx.env.config.n || home_counts.is_some();
+        let has_other_homes = needs.n < cx.env.cluster.homes_per_get() || home_counts.is_some();
         let has_policy = cx.env.config.read_policy != ReadPolicy::AllAtOnce
             && matches!(caller, GetCaller::Client(_))
             && !has_other_homes;
@@ -215,7 +222,7 @@ impl Gets {
             state_due_at: None,
             fallbacks: if needs.sloppy { list.fallbacks().to_vec() } else { Vec::new() },
             partition_homes: if has_other_homes {
-                cx.read_homes(&key, cx.env.config.n).to_vec()
+                cx.read_homes(&key, cx.env.cluster.homes_per_get()).to_vec()
             } else {
                 Vec::new()
             },
@@ -407,7 +414,7 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
     if cluster.props.is_empty() && cluster.types.is_empty() {
         return None;
     }
-    let of_bucket = cx.effective_props(key).n;
+    let of_bucket = cx.props_of_get(key).n;
     let (least, most) = cluster.home_counts_of_key(key, of_bucket).into_inner();
     let counts = least..=if n < of_bucket { n } else { most };
     let is_ignored = cx.has(Flaw::FirstHomesTakenForOnly);
@@ -537,9 +544,9 @@ impl Get {
     /// quorum misses. This function may also send reads to more nodes.
     fn needs_more_replies(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let homes = usize::from(self.tally.needs().n);
-        let reads_all_homes = self.merged.is_empty() && homes < usize::from(cx.env.config.n);
+        let reads_all_homes = self.merged.is_empty() && homes < usize::from(cx.env.cluster.homes_per_get());
         if reads_all_homes {
-            self.read_from_first_homes(cx, op, cx.env.config.n);
+            self.read_from_first_homes(cx, op, cx.env.cluster.homes_per_get());
         }
         let may_reply = |read: &ReplicaRead| read.may_reply(cx);
         // A digest proves that the key exists, so "not found" would be wrong.

@@ -332,7 +332,7 @@ impl HomeCounts {
     fn of(cx: &Cx, query: &Query) -> Self {
         let (cluster, defaults) = (&cx.env.cluster, cx.env.config.effective_props());
         let of_bucket = |bucket: &Bucket| {
-            let now = cluster.effective_props_of(bucket, &defaults).n;
+            let now = cluster.effective_props_of(bucket, &defaults).n.min(cluster.homes_per_get());
             Self { least: *cluster.home_counts_of_bucket(bucket, now).start(), now }
         };
         match query {
@@ -340,7 +340,8 @@ impl HomeCounts {
             Query::Buckets { bucket_type } => {
                 // One bucket with few homes must not make the list depend on every node. Without the first home of its
                 // keys, the list may lack this bucket.
-                let now = cluster.effective_props_of_type(bucket_type, &defaults).n;
+                let now =
+                    cluster.effective_props_of_type(bucket_type, &defaults).n.min(cluster.homes_per_get());
                 let without_props = Bucket { bucket_type: bucket_type.to_vec(), name: Vec::new() };
                 let with_props = cluster.props.keys().filter(|one| one.bucket_type == bucket_type[..]);
                 let least = with_props.chain([&without_props]).map(|bucket| of_bucket(bucket).least).min();

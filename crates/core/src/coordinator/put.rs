@@ -47,6 +47,10 @@ pub(crate) struct Puts {
 }
 
 impl Puts {
+    pub fn unanswered(&self) -> impl Iterator<Item = &PutRequest> {
+        self.running.values().filter(|put| !put.callers.is_empty()).map(|put| &put.request)
+    }
+
     pub fn running(&self) -> usize {
         self.running.len()
     }

@@ -54,7 +54,11 @@ impl Needs {
     /// Checks whether a node with `config` can meet these needs. They may come from another node, which may know
     /// properties of the bucket that have not arrived here yet.
     pub fn validate(&self, config: &Config) -> Result<(), InvalidRequest> {
-        resolve_n(Some(self.n), config.n)?;
+        self.validate_for(config.n)
+    }
+
+    pub(crate) fn validate_for(&self, n: u8) -> Result<(), InvalidRequest> {
+        resolve_n(Some(self.n), n)?;
         Quorum::Count(self.total).resolve(Quorum::One, self.n)?;
         check_at_most(self.homes, self.n).map(|_| ())
     }
@@ -143,17 +147,27 @@ pub struct Tally {
 struct SetTally {
     by: Vec<NodeId>,
     homes: u8,
+    /// While N is being raised, one set has fewer homes than the put.
+    n: Option<u8>,
 }
 
 impl Tally {
     pub fn new(needs: Needs) -> Self {
         let room = || Vec::with_capacity(usize::from(needs.n));
-        Self { needs, by: room(), first: SetTally { by: room(), homes: 0 }, second: None }
+        Self { needs, by: room(), first: SetTally { by: room(), ..SetTally::default() }, second: None }
     }
 
     /// Returns a tally without votes, for two sets of homes. Both must meet `needs`.
     pub fn joint(needs: Needs) -> Self {
         Self { second: Some(SetTally::default()), ..Self::new(needs) }
+    }
+
+    /// No set needs more votes than it has homes. That is at least the quorum of its own N, so its gets still see the put.
+    #[must_use]
+    pub(crate) fn within(mut self, [first, second]: [u8; 2]) -> Self {
+        self.first.n = Some(first);
+        self.second.iter_mut().for_each(|set| set.n = Some(second));
+        self
     }
 
     pub fn add_vote(&mut self, node: NodeId, role: Role) {
@@ -229,10 +243,11 @@ impl Tally {
     pub fn missed(&self, total: QuorumKind, homes: QuorumKind) -> (QuorumKind, u8, u8) {
         let missing_set = if self.first.meets(self.needs, 0) { self.second.as_ref() } else { None };
         let count = missing_set.unwrap_or(&self.first);
-        if count.reply_count() < self.needs.total {
-            (total, self.needs.total, count.reply_count())
+        let needs = count.part_of(self.needs);
+        if count.reply_count() < needs.total {
+            (total, needs.total, count.reply_count())
         } else {
-            (homes, self.needs.homes, count.homes)
+            (homes, needs.homes, count.homes)
         }
     }
 }
@@ -249,7 +264,12 @@ impl SetTally {
         u8::try_from(self.by.len()).unwrap_or(u8::MAX)
     }
 
+    fn part_of(&self, needs: Needs) -> Needs {
+        self.n.map_or(needs, |n| Needs { total: needs.total.min(n), homes: needs.homes.min(n), ..needs })
+    }
+
     fn meets(&self, needs: Needs, further_votes: u8) -> bool {
+        let needs = self.part_of(needs);
         self.reply_count().saturating_add(further_votes) >= needs.total && self.homes >= needs.homes
     }
 }

@@ -34,7 +34,7 @@ pub struct Cluster {
     /// Once all nodes have the new fence, they reject every write that was sent before it rose, however late that write
     /// arrives.
     pub fence: u64,
-    /// N, the number of homes of a key. It must be the same on all members.
+    /// The N with which the cluster was founded. It must be the same on all members. [`Self::homes_per_key`] returns the present one.
     pub n: u8,
     /// The fingerprint of the ring with which the cluster was founded. Clusters that were founded separately cannot be
     /// merged. `None`: this is a new node that has not heard from the cluster yet.
@@ -74,11 +74,13 @@ impl Cluster {
         };
         let members = founders.iter().map(member).collect();
         let founding = Some(ring.version().fingerprint);
+        let is_raised = ring.homes().len() > usize::from(n) * ring.owners().len();
+        let ring = if is_raised { ring } else { ring.with_founding_n(n) };
         let (staged, props, types) = (Register::default(), BTreeMap::new(), BTreeMap::new());
         Self { members, ring, staged, fence: 0, n, founding, props, types, metadata: Metadata::new() }
     }
 
-    /// Returns the state of a new node. It contains only N and the number of partitions, which never change.
+    /// Returns the state of a new node. It contains only the founding N and the number of partitions.
     pub fn new_node(ring: &Ring, n: u8) -> Self {
         Self { founding: None, ..Self::founded(&[], ring.with_lowest_epoch(), n, &BTreeMap::new()) }
     }
@@ -190,7 +192,7 @@ impl Cluster {
         for partition in (0..self.ring.partitions()).map(Partition) {
             let mut gaining = counts.clone().flat_map(|n| self.ring.gaining_homes(partition, n));
             if gaining.any(|home| home == node) && !self.has_received(node, partition) {
-                let (_, old) = self.ring.transfer(partition, self.n);
+                let (_, old) = self.ring.transfer(partition, self.homes_per_key());
                 let is_available = |home: &NodeId| self.status(*home).is_some_and(|status| !status.is_gone());
                 missing.push((partition, old.into_iter().filter(is_available).collect()));
             }
@@ -202,13 +204,16 @@ impl Cluster {
     /// cluster's N if no bucket or bucket type was ever given properties. Otherwise it is every number up to N, because
     /// the current properties do not tell what the earlier ones were.
     pub fn replica_counts(&self) -> RangeInclusive<u8> {
-        let n_min = if self.props.is_empty() && self.types.is_empty() { self.n } else { 1 };
-        n_min..=self.n
+        self.counts_up_to(self.homes_per_key())
+    }
+
+    fn counts_up_to(&self, n: u8) -> RangeInclusive<u8> {
+        (if self.props.is_empty() && self.types.is_empty() { n } else { 1 })..=n
     }
 
     /// Returns the nodes that must fetch each partition before `ring` can come into force.
     pub fn fetches(&self, ring: &Ring) -> Vec<(Partition, Vec<NodeId>)> {
-        let counts = self.replica_counts();
+        let counts = self.counts_up_to(ring.n().unwrap_or(self.n));
         let partitions = (0..ring.partitions()).map(Partition);
         partitions.map(|partition| (partition, new_homes(ring, partition, &counts))).collect()
     }
@@ -249,7 +254,7 @@ impl Cluster {
             // left or were removed. Other nodes may already have taken its next step, and would read from homes that no
             // longer receive writes.
             None if self.has_pending_change() => {
-                let homes = self.ring.homes_of_all(self.n);
+                let homes = self.ring.homes_of_all(self.homes_per_key());
                 let claimed = self.claim_homes(&homes, None);
                 (claimed != homes).then(|| self.ring.moving_to(claimed))
             }
@@ -261,18 +266,19 @@ impl Cluster {
 
     /// Checks whether the set of homes differs from the members that can own partitions. This has two causes. A commit
     /// during an ownership change only changes the list of members. If operators commit two changes at the same time,
-    /// the ring of one of them is lost.
+    /// the ring of one of them is lost, and with it perhaps a higher N.
     ///
     /// Members that have gone are replaced in any case. Leaving members stay homes as long as too few others remain.
     fn has_pending_change(&self) -> bool {
+        let n = self.wanted_n();
         if self.claimants().eq(self.ring.members().iter().copied()) {
-            return false;
+            return n > self.homes_per_key() && self.claimants().count() >= usize::from(n);
         }
         let has_gone_home =
             || self.members.has_gone() && self.ring.members().iter().any(|home| self.is_gone(*home));
         let claimants = self.claimants().count();
         claimants > 0
-            && (claimants >= usize::from(self.n) || has_gone_home())
+            && (claimants >= usize::from(self.homes_per_key()) || has_gone_home())
             && self.member_with_old_release().is_none()
     }
 
@@ -308,7 +314,12 @@ impl Cluster {
         let members = self.members.iter().filter(|(_, member)| member.status == MemberStatus::Member);
         let claimants: Vec<Claimant> =
             members.map(|(node, member)| member.share.value.claimant(*node)).collect();
-        claim_with(before, &claimants, self.ring.partitions(), self.n, flaw)
+        let n = if claimants.len() >= usize::from(self.wanted_n()) {
+            self.wanted_n()
+        } else {
+            self.homes_per_key()
+        };
+        claim_with(before, &claimants, self.ring.partitions(), n, flaw)
     }
 
     pub fn set_contact(&mut self, node: NodeId, contact: &Contact) {

@@ -17,6 +17,9 @@ use super::register::Register;
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
 const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
 const LONE_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
+/// These two are registers with values, which `raise.rs` reads and writes.
+pub(super) const WANTED_N_ENTRY: &[u8] = b"cluster-n";
+pub(super) const STAGED_N_ENTRY: &[u8] = b"cluster-staged-n";
 const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
 
 impl Cluster {
@@ -100,6 +103,6 @@ fn homes_entry(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
 
 /// Checks whether an entry with this name is a fact of this module.
 pub(super) fn is_history(name: &[u8]) -> bool {
-    [REAPING_ENTRY, KEPT_COPIES_ENTRY, LONE_BOOTS_ENTRY].contains(&name)
+    [REAPING_ENTRY, KEPT_COPIES_ENTRY, LONE_BOOTS_ENTRY, WANTED_N_ENTRY, STAGED_N_ENTRY].contains(&name)
         || name.starts_with(&HOMES_ENTRY_PREFIX)
 }

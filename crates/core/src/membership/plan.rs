@@ -88,6 +88,12 @@ pub enum PlanError {
     Type(TypeError),
     /// The drivers' metadata was not changed.
     Metadata(MetadataError),
+    /// N can only be raised, and only up to `n_max`.
+    N { asked: u8, now: u8, n_max: u8 },
+    /// Only a change whose new homes still fetch their data can be cancelled.
+    NotCopying,
+    /// A change cannot be cancelled, because this home leaves or has gone.
+    Departs(NodeId),
 }
 
 impl Cluster {
@@ -102,6 +108,7 @@ impl Cluster {
 
     pub fn clear(&mut self, by: NodeId) {
         self.staged.set_if_different(by, BTreeMap::new());
+        self.unstage_n(by);
     }
 
     pub fn plan(&self) -> Result<Plan, PlanError> {
@@ -125,6 +132,9 @@ impl Cluster {
         let mut left = self.staged.value.clone();
         left.retain(|node, _| !plan.changes.contains_key(node));
         changed.staged.set(by, left);
+        if changed.staged_n().is_none() {
+            changed.unstage_n(by);
+        }
         *self = changed;
         Ok(plan)
     }
@@ -186,19 +196,27 @@ impl Cluster {
             changes.retain(|_, change| change.is_forced() || matches!(change, Change::Join(_)));
         }
         let mut changed = self.with_changes(&changes)?;
-        let left = changed.claimants().count();
-        if left < usize::from(self.n.max(1)) {
-            return Err(PlanError::TooFewMembers { left, n: self.n });
+        let raised = self.staged_n().filter(|_| obstacle.is_none());
+        let is_forced = changes.values().any(Change::is_forced);
+        let (left, n) = (changed.claimants().count(), raised.unwrap_or_else(|| self.n_to_keep(is_forced)));
+        if left < usize::from(n.max(1)) {
+            return Err(PlanError::TooFewMembers { left, n });
+        }
+        if raised.is_some() {
+            changed.want_n(raised);
         }
         let base = self.ring.base();
-        let mut homes = base.homes_of_all(self.n);
+        let mut homes = base.homes_of_all(self.homes_per_key());
         for (node, change) in &changes {
             if let Change::Replace { with, .. } = change {
                 homes.iter_mut().filter(|home| *home == node).for_each(|home| *home = *with);
             }
         }
         // A node that replaces another one takes over exactly its partitions.
-        if changes.is_empty() || !changes.values().all(|change| matches!(change, Change::Replace { .. })) {
+        if changes.is_empty()
+            || raised.is_some()
+            || !changes.values().all(|change| matches!(change, Change::Replace { .. }))
+        {
             homes = changed.claim_homes(&homes, flaw);
         }
         let ring = base.moving_to(homes.clone());
@@ -210,6 +228,11 @@ impl Cluster {
         }
         let (before, after) = (ring.owners().to_vec(), ring.base_owners().to_vec());
         Ok((changed, Plan { changes, before, after, ring }))
+    }
+
+    /// A change that waits for a dead member must be able to end without it, even if N then stays lower than operators want.
+    fn n_to_keep(&self, is_forced: bool) -> u8 {
+        if is_forced { self.homes_per_get() } else { self.wanted_n() }
     }
 
     fn with_changes(&self, changes: &BTreeMap<NodeId, Change>) -> Result<Self, PlanError> {
@@ -258,6 +281,11 @@ fn check_share(share: &Share) -> Result<(), PlanError> {
 }
 
 impl Plan {
+    /// Returns the N before and after the commit, if it changes.
+    pub fn raised_n(&self) -> Option<[u8; 2]> {
+        Some(self.ring.n_of_sets()).filter(|[before, after]| before < after)
+    }
+
     /// Returns the partitions that move, and the number of partitions of each node before and after.
     pub fn moves(&self) -> Moves {
         Moves::between(&self.before, &self.after)
@@ -265,6 +293,10 @@ impl Plan {
 }
 
 impl PlanError {
+    /// The text of [`PlanError::Departs`] after the name of the node.
+    pub const DEPARTS: &'static str = "leaves or has gone, and that cannot be taken back; start the nodes that the change waits for, \
+        or remove them";
+
     /// The text of [`PlanError::OldRelease`] after the name of the node.
     pub const OLD_RELEASE: &'static str = "runs an earlier release, which cannot read the ring of this one; upgrade it \
         first; allowed until then: removing or replacing the dead";
@@ -283,7 +315,7 @@ impl fmt::Display for PlanError {
             Self::Moving => {
                 write!(
                     f,
-                    "a change of owners is under way; allowed until it is over: removing or replacing the dead"
+                    "a change of owners is under way; allowed until it is over: cancelling it, and removing or replacing the dead"
                 )
             }
             Self::OldRelease(node) => write!(f, "{node} {}", Self::OLD_RELEASE),
@@ -295,6 +327,11 @@ impl fmt::Display for PlanError {
             Self::NotAMember => write!(f, "this node is not a member of the cluster"),
             Self::Type(error) => error.fmt(f),
             Self::Metadata(error) => error.fmt(f),
+            Self::N { asked, now, n_max } => {
+                write!(f, "n = {asked}; allowed: more than the present {now}, and at most {n_max}")
+            }
+            Self::NotCopying => write!(f, "no change is copying data, so there is nothing to cancel"),
+            Self::Departs(node) => write!(f, "{node} {}", Self::DEPARTS),
         }
     }
 }

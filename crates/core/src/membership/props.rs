@@ -349,7 +349,7 @@ impl Cluster {
         let policy = of_type.policy_with(own, self.props_of_type(bucket_type));
         // These two come from the bucket type, even if they were set for a bucket of the default type.
         let EffectiveProps { datatype, write_once, .. } = of_type;
-        EffectiveProps { policy, datatype, write_once, ..of_type.with(own) }
+        EffectiveProps { policy, datatype, write_once, ..self.within_n(of_type.with(own)) }
     }
 
     fn bucket_props(&self, key: &Key) -> Option<&Register<Props>> {
@@ -366,13 +366,20 @@ impl Cluster {
 
     /// Returns the effective properties of the buckets of a type that have no properties of their own.
     pub fn effective_props_of_type(&self, name: &[u8], defaults: &EffectiveProps) -> EffectiveProps {
+        let n = if defaults.n == self.n { self.homes_per_key() } else { defaults.n };
+        let defaults = &EffectiveProps { n, ..*defaults };
         if name == Key::DEFAULT_TYPE {
             return *defaults;
         }
         // The creator of the type decides how to handle concurrent versions. Until this node knows that decision, it
         // keeps all versions.
         let defaults = EffectiveProps { policy: Policy::KeepSiblings, ..*defaults };
-        self.props_of_type(name).map_or(defaults, |of_type| defaults.with(of_type))
+        self.props_of_type(name).map_or(defaults, |of_type| self.within_n(defaults.with(of_type)))
+    }
+
+    /// An `n_val` that was set while N was being raised is too high if that change is cancelled.
+    fn within_n(&self, props: EffectiveProps) -> EffectiveProps {
+        EffectiveProps { n: props.n.min(self.homes_per_key()), ..props }
     }
 
     /// Returns the numbers of homes with which `key` may have been written, if its bucket has `n` homes now.
@@ -398,9 +405,10 @@ impl Cluster {
             register.is_some_and(|register| register.count > 1 || self.had_competing_homes(bucket_type, name))
         };
         if was_replaced(of_type, &b""[..]) || was_replaced(own, name) {
-            return 1..=self.n;
+            return 1..=self.homes_per_get();
         }
-        let inherited = of_type.and_then(|register| register.value.n_val).unwrap_or(self.n);
+        let inherited =
+            of_type.and_then(|register| register.value.n_val).unwrap_or(u8::MAX).min(self.homes_per_get());
         n.min(inherited)..=n.max(inherited)
     }
 
@@ -422,9 +430,11 @@ impl Cluster {
         }
         let after = props.over(&before);
         after.check(
-            self.props_of_type(&bucket.bucket_type).and_then(|of_type| of_type.n_val).unwrap_or(self.n),
+            self.props_of_type(&bucket.bucket_type)
+                .and_then(|of_type| of_type.n_val)
+                .unwrap_or(self.homes_per_key()),
         )?;
-        after.check(self.n)?;
+        after.check(self.homes_per_key())?;
         if after == before {
             return Ok(());
         }

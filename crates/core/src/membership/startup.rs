@@ -301,8 +301,9 @@ fn removed_homes(cluster: &Cluster, me: NodeId) -> u32 {
 }
 
 /// Returns W - 2.
-fn others_that_may_lack_data(Env { config, .. }: &Env) -> u32 {
-    u32::from(config.w.resolve(Quorum::Majority, config.n).unwrap_or(config.n).saturating_sub(2))
+fn others_that_may_lack_data(Env { config, cluster, .. }: &Env) -> u32 {
+    let n = cluster.homes_per_get();
+    u32::from(config.w.resolve(Quorum::Majority, n).unwrap_or(n).saturating_sub(2))
 }
 
 /// Checks whether the disk holds the remaining data of a damaged store: there is data, but no cluster state.

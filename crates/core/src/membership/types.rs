@@ -118,7 +118,7 @@ impl Cluster {
         }
         let props = props.for_new_type()?;
         self.check_room(&Props::default(), &props)?;
-        props.check(self.n)?;
+        props.check(self.homes_per_key())?;
         if self.types.len() >= TYPES_MAX && !self.types.contains_key(&name) {
             return Err(TypeError::TooMany { limit: TYPES_MAX });
         }
@@ -148,7 +148,7 @@ impl Cluster {
         let before = active.props.value.clone();
         props.check_change(&before)?;
         let after = props.over(&before);
-        after.check(self.n)?;
+        after.check(self.homes_per_key())?;
         if after == before {
             return Ok(());
         }

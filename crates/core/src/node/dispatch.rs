@@ -131,10 +131,9 @@ impl Machines {
         if !cx.env.cluster.has_type(key.bucket_type()) {
             return Err(ClientError::NoType);
         }
-        let props = cx.effective_props(&key);
         let (write, options) = match op {
             ClientOp::Get(options) => {
-                let needs = GetNeeds::of(&options, &props)?;
+                let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
                 self.gets.start(cx, GetCaller::Client(call), key, needs, expires_at);
                 return Ok(());
             }
@@ -147,8 +146,11 @@ impl Machines {
                 (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall }, options)
             }
         };
-        let needs = Needs::of_write(&options, &props)?;
-        let put = PutRequest::new(key, Arc::new(write), needs, expires_at);
+        let needs = Needs::of_write(&options, &cx.effective_props(&key))?;
+        let put = PutRequest {
+            cluster_n: Some(cx.n()),
+            ..PutRequest::new(key, Arc::new(write), needs, expires_at)
+        };
         Self::check_data_type(cx, &put)?;
         let (caller, condition) = (Caller::Client(call), options.condition);
         if condition.is_some() && !self.puts.knows(&put) {
@@ -203,7 +205,7 @@ impl Machines {
     /// Starts the get that must come before a put. It uses the default R.
     fn read_for_put(&mut self, cx: &mut Cx, put: ConditionalPut) -> Result<(), ClientError> {
         let options = ReadOptions { n: Some(put.put.needs.n), ..ReadOptions::default() };
-        let needs = GetNeeds::of(&options, &cx.effective_props(&put.put.key))?;
+        let needs = GetNeeds::of(&options, &cx.props_of_get(&put.put.key))?;
         let (key, expires_at) = (put.put.key.clone(), put.put.expires_at);
         self.gets.start(cx, GetCaller::Condition(Box::new(put)), key, needs, expires_at);
         Ok(())
@@ -281,7 +283,8 @@ impl Machines {
         if !self.gossip.serves(cx.env) {
             return membership::admin_reply(cx, call, Err(PlanError::NotAMember));
         }
-        let is_kept = !matches!(op, AdminOp::Stage { .. } | AdminOp::Clear | AdminOp::Plan);
+        let is_kept =
+            !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan);
         let (me, flaw) = (cx.me(), cx.env.config.flaw);
         match self.gossip.change(cx, |cluster| administer(cluster, me, op, flaw)) {
             Ok(plan) if is_kept => self.gossip.answer_when_saved(cx, call, plan),
@@ -475,6 +478,13 @@ impl Machines {
         [self.gets.oldest_ring(), self.puts.oldest_ring()].into_iter().flatten().min()
     }
 
+    /// A put moves to a new ring, but keeps its quorum. So it must end before the cluster relies on another N.
+    fn has_put_of_other_n(&self, cx: &Cx) -> bool {
+        let mut puts =
+            self.puts.unanswered().chain(self.forwards.requests()).chain(self.gets.conditional_puts());
+        puts.any(|put| put.cluster_n.is_some_and(|n| n != cx.n()))
+    }
+
     pub(super) fn on_timeout(&mut self, cx: &mut Cx) {
         while let Some(timer) = cx.env.deadlines.pop_due(cx.now.monotonic) {
             self.on_timer(cx, timer);
@@ -526,7 +536,10 @@ impl Machines {
                 let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();
                 cx.env.may_lack_hints &= !has_handed_over;
                 let work = WorkInProgress {
-                    oldest_ring: self.oldest_ring(),
+                    oldest_ring: self
+                        .has_put_of_other_n(cx)
+                        .then(RingVersion::default)
+                        .or_else(|| self.oldest_ring()),
                     is_forwarding: self.forwards.running() + self.offers.waiting() > 0,
                     is_drained: has_handed_over && cx.env.pending_storage.in_flight() == 0,
                 };
@@ -552,6 +565,11 @@ fn administer(
             cluster.stage(me, node, change)?;
             return Ok(cluster.plan().ok());
         }
+        AdminOp::StageN { n } => {
+            cluster.stage_n(me, n)?;
+            return Ok(cluster.plan().ok());
+        }
+        AdminOp::Cancel { dead } => cluster.cancel(&dead)?,
         AdminOp::Clear => cluster.clear(me),
         AdminOp::Plan => return cluster.plan().map(Some),
         AdminOp::Commit { shown } => return cluster.commit(me, shown.as_ref(), flaw).map(Some),

@@ -81,7 +81,11 @@ impl Machines {
         if !self.may_coordinate(cx, put) || !self.offers.has_room() {
             return Err(cx.too_many_values());
         }
-        put.needs.validate(&cx.env.config)?;
+        // The sender may know of a higher N, and can then ask a node that knows of it too.
+        if put.needs.n > cx.n() {
+            return Err(ClientError::NotAMember);
+        }
+        put.needs.validate_for(cx.n())?;
         Ok(Self::check_data_type(cx, put)?)
     }
 }

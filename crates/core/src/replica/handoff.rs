@@ -87,7 +87,7 @@ impl Handoff {
 
     /// `result` lists the partitions that have records. If the store failed, all partitions are checked.
     pub fn on_occupied(&mut self, cx: &mut Cx, result: Result<Vec<Partition>, StorageError>) {
-        let (me, n) = (cx.me(), cx.env.config.n);
+        let (me, n) = (cx.me(), cx.n());
         let ring = &cx.env.cluster.ring;
         let occupied = result.unwrap_or_else(|_| (0..ring.partitions()).map(Partition).collect());
         self.unchecked.extend(occupied.into_iter().filter(|partition| !ring.is_home_of(me, *partition, n)));
@@ -168,7 +168,7 @@ impl Handoff {
     /// Returns the partitions of other nodes for which the store has not applied all updates. It may answer a scan before it
     /// applies them, so a record that is not there yet would be overlooked.
     fn foreign_partitions_in_update(cx: &Cx) -> BTreeSet<Partition> {
-        let (me, n, ring) = (cx.me(), cx.env.config.n, &cx.env.cluster.ring);
+        let (me, n, ring) = (cx.me(), cx.n(), &cx.env.cluster.ring);
         let partitions = cx.env.pending_storage.keys_waiting().map(|key| ring.partition(key.token()));
         partitions.filter(|partition| !ring.is_home_of(me, *partition, n)).collect()
     }
@@ -201,7 +201,7 @@ impl Handoff {
             return self.schedule_check(cx, partition);
         };
         pass.next = page.next;
-        let homes = cx.env.cluster.ring.partition_placement(partition, cx.env.config.n).homes();
+        let homes = cx.env.cluster.ring.partition_placement(partition, cx.n()).homes();
         if homes.contains(&cx.me()) {
             self.pass = None;
             return self.schedule_pass(cx);

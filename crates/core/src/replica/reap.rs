@@ -178,7 +178,7 @@ impl Reaper {
         self.scan = page.next.map(Some);
         cx.background_done(page.records.len());
         for (key, siblings) in page.records {
-            let first = cx.read_homes(&key, cx.env.config.n).first().copied();
+            let first = cx.read_homes(&key, cx.n()).first().copied();
             if first != Some(cx.me()) || self.candidates.len() >= CANDIDATES_MAX {
                 continue;
             }
@@ -244,7 +244,7 @@ impl Reaper {
         let disputed = round.keys.extract_if(.., |(key, _)| !keys.contains(key)).collect();
         let has_quorum = |cx: &Cx, unanswered: usize| {
             let answered = cx.env.cluster.active().count() - unanswered;
-            cx.has(Flaw::ReapOnQuorum) && answered >= usize::from(cx.env.config.n / 2 + 1)
+            cx.has(Flaw::ReapOnQuorum) && answered >= usize::from(cx.n() / 2 + 1)
         };
         let is_over = round.unanswered.is_empty() || has_quorum(cx, round.unanswered.len());
         self.remove_candidates(disputed);
@@ -273,7 +273,7 @@ impl Reaper {
                 continue;
             }
             self.candidates.remove(&key);
-            for home in cx.read_homes(&key, cx.env.config.n) {
+            for home in cx.read_homes(&key, cx.n()) {
                 drops.entry(*home).or_default().push((key.clone(), held));
             }
         }

@@ -57,7 +57,7 @@ struct Rebuild {
 impl Rebuild {
     /// Returns `None` if this node is a home of the key and there is no other home to ask.
     fn new(cx: &Cx, key: &Key) -> Option<Self> {
-        let homes = cx.placement(key, cx.env.config.n).homes();
+        let homes = cx.placement(key, cx.n()).homes();
         let is_home = homes.contains(&cx.me());
         let is_asked = |home: &NodeId| is_home && *home != cx.me() && !cx.env.cluster.is_gone(*home);
         let missing: BTreeSet<NodeId> = homes.into_iter().filter(is_asked).collect();

@@ -150,7 +150,7 @@ impl Rescue {
 impl RescueOrder {
     /// Returns the homes of `key` that answer, or else any one receiver. That one hands the record over to the homes.
     fn receivers_of(&self, key: &Key) -> Vec<NodeId> {
-        let mut homes = self.cluster.ring.placement(key.token(), self.cluster.n).homes();
+        let mut homes = self.cluster.ring.placement(key.token(), self.cluster.homes_per_key()).homes();
         homes.retain(|home| self.receivers.contains(home));
         if homes.is_empty() { self.receivers.iter().take(1).copied().collect() } else { homes }
     }

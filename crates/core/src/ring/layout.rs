@@ -17,6 +17,7 @@ pub(super) struct Layout {
     homes: Vec<NodeId>,
     /// The first home of each partition.
     owners: Vec<NodeId>,
+    homes_each: u8,
     /// The preference list of each partition: the distinct homes of that partition and the following ones, at most
     /// [`PREFERENCE_LIST_MAX`](super::PREFERENCE_LIST_MAX).
     preference_lists: Vec<Arc<[NodeId]>>,
@@ -29,11 +30,15 @@ impl Layout {
         let homes_each = homes.len() / partitions;
         let owners = homes.iter().step_by(homes_each).copied().collect();
         let preference_lists = preference::distinct_homes(&homes, homes_each);
-        Self { homes, owners, preference_lists }
+        Self { homes, owners, homes_each: u8::try_from(homes_each).unwrap_or(u8::MAX), preference_lists }
     }
 
     pub fn homes(&self) -> &[NodeId] {
         &self.homes
+    }
+
+    pub fn homes_each(&self) -> u8 {
+        self.homes_each
     }
 
     pub fn owners(&self) -> &[NodeId] {

@@ -82,16 +82,26 @@ impl Placement {
 
 impl Ring {
     pub(super) fn settled(epoch: RingEpoch, now: Arc<Layout>) -> Self {
-        Self::of(epoch, now, None)
+        Self::of(epoch, now, None, None)
     }
 
-    fn of(epoch: RingEpoch, now: Arc<Layout>, next: Option<(Phase, Arc<Layout>)>) -> Self {
+    /// Returns another state of the same cluster's ring.
+    fn then(&self, epoch: RingEpoch, now: &Arc<Layout>, next: Option<(Phase, Arc<Layout>)>) -> Self {
+        Self::of(epoch, Arc::clone(now), next, self.0.founding_n)
+    }
+
+    fn of(
+        epoch: RingEpoch,
+        now: Arc<Layout>,
+        next: Option<(Phase, Arc<Layout>)>,
+        founding_n: Option<u8>,
+    ) -> Self {
         let mut members: Vec<NodeId> = now.homes().to_vec();
         members.extend(next.iter().flat_map(|(_, layout)| layout.homes()));
         members.sort_unstable();
         members.dedup();
         let version = RingVersion { epoch, fingerprint: fingerprint(&now, next.as_ref()) };
-        Self(Arc::new(Table { version, members, now, next }))
+        Self(Arc::new(Table { version, members, now, next, founding_n }))
     }
 
     /// Returns a settled ring with the owners of this one, and an epoch lower than that of any other. A new node uses it
@@ -132,7 +142,7 @@ impl Ring {
             return Err(RingError::Partitions { asked: partitions });
         }
         let next = next.map(|(phase, homes)| (phase, Arc::new(Layout::new(homes, len))));
-        Ok(Self::of(epoch, Arc::new(Layout::new(homes, len)), next))
+        Ok(Self::of(epoch, Arc::new(Layout::new(homes, len)), next, None))
     }
 
     pub fn version(&self) -> RingVersion {
@@ -167,7 +177,7 @@ impl Ring {
     /// plan starts from it.
     pub(crate) fn base(&self) -> Self {
         let base = self.0.next.as_ref().map_or(&self.0.now, |(_, next)| next);
-        Self::settled(RingEpoch(0), Arc::clone(base))
+        self.then(RingEpoch(0), base, None)
     }
 
     /// Returns the `n` homes of each partition in the form of [`Ring::homes`], even if this ring lists only their owners.
@@ -175,7 +185,7 @@ impl Ring {
         let homes_max = HOMES_MAX / self.owners().len();
         let mut all = Vec::new();
         for partition in (0..self.partitions()).map(Partition) {
-            all.extend(self.0.now.preference_list(partition, n.max(1)).homes().iter().take(homes_max));
+            all.extend(self.list_in(&self.0.now, partition, n.max(1)).homes().iter().take(homes_max));
         }
         all
     }
@@ -188,15 +198,12 @@ impl Ring {
 
     /// Returns the next state of a settled ring, in which the partitions start to move to `homes`. They have the form of
     /// [`Ring::homes`].
-    ///
-    /// A ring change is never cancelled. Another member could take its next step at the same moment, and then some
-    /// nodes would read from homes to which the others do not write.
     #[must_use]
     pub fn moving_to(&self, homes: Vec<NodeId>) -> Self {
         debug_assert!(self.phase().is_none(), "one change at a time");
         let next = (homes != self.homes())
             .then(|| (Phase::Copying, Arc::new(Layout::new(homes, self.owners().len()))));
-        Self::of(self.epoch().next(), Arc::clone(&self.0.now), next)
+        self.then(self.epoch().next(), &self.0.now, next)
     }
 
     /// Returns the next state of the current ring change, or the same state if there is none.
@@ -206,10 +213,20 @@ impl Ring {
         match &self.0.next {
             None => self.clone(),
             Some((Phase::Copying, next)) => {
-                Self::of(epoch, Arc::clone(&self.0.now), Some((Phase::Switching, Arc::clone(next))))
+                self.then(epoch, &self.0.now, Some((Phase::Switching, Arc::clone(next))))
             }
-            Some((Phase::Switching, next)) => Self::settled(epoch, Arc::clone(next)),
+            Some((Phase::Switching, next)) => self.then(epoch, next, None),
         }
+    }
+
+    /// Returns the way back from [`Phase::Copying`]: puts still go to both sets of homes, and gets to the old ones.
+    ///
+    /// Another member can take the next step at the same moment. So this state skips an epoch, and wins against that step. The two
+    /// can be in use together, because the puts of both reach both sets. No member gets further, since this node never reports that
+    /// step.
+    pub(crate) fn reversed(&self) -> Self {
+        let Some((Phase::Copying, next)) = &self.0.next else { return self.clone() };
+        self.then(self.epoch().next().next(), next, Some((Phase::Switching, Arc::clone(&self.0.now))))
     }
 
     pub fn placement(&self, token: Token, n: u8) -> Placement {
@@ -217,9 +234,9 @@ impl Ring {
     }
 
     pub fn partition_placement(&self, partition: Partition, n: u8) -> Placement {
-        let now = self.0.now.preference_list(partition, n);
+        let now = self.list_in(&self.0.now, partition, n);
         let Some((phase, next)) = &self.0.next else { return Placement { list: now, joint: None } };
-        let next = next.preference_list(partition, n);
+        let next = self.list_in(next, partition, n);
         let (list, joint) = match phase {
             Phase::Copying => (now, next),
             Phase::Switching => (next, now),
@@ -234,14 +251,14 @@ impl Ring {
         if self.phase() != Some(Phase::Copying) {
             return (Vec::new(), Vec::new());
         }
-        (self.gaining_homes(partition, n).collect(), self.0.now.homes_of(partition, n).to_vec())
+        (self.gaining_homes(partition, n).collect(), self.homes_in(&self.0.now, partition, n).to_vec())
     }
 
     /// Returns the new homes that must fetch `partition`.
     pub(crate) fn gaining_homes(&self, partition: Partition, n: u8) -> impl Iterator<Item = NodeId> + '_ {
         let next = self.0.next.as_ref().filter(|(phase, _)| *phase == Phase::Copying);
-        let old = self.0.now.homes_of(partition, n);
-        let new = next.map_or(&[][..], |(_, next)| next.homes_of(partition, n));
+        let old = self.homes_in(&self.0.now, partition, n);
+        let new = next.map_or(&[][..], |(_, next)| self.homes_in(next, partition, n));
         new.iter().copied().filter(move |home| !old.contains(home))
     }
 }

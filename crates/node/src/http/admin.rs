@@ -8,6 +8,7 @@
 //! | `POST cluster/stage` | stages a change ([`ChangeReport`](crate::ChangeReport)): [`AdminAnswer`](crate::AdminAnswer) |
 //! | `POST cluster/clear` | discards the staged changes |
 //! | `POST cluster/commit` | commits the staged changes ([`CommitRequest`](crate::CommitRequest)), and responds when the commit is on disk: [`AdminAnswer`](crate::AdminAnswer) |
+//! | `POST cluster/raise-n`, `POST cluster/cancel` | stages a higher N ([`RaiseRequest`]), or takes the current change back ([`CancelRequest`](crate::CancelRequest)) |
 //! | `POST backup` | copies this node's data to its directory `backups` ([`BackupRequest`]): [`BackupReport`] |
 //! | `POST scrub`, `POST compact` | begins to check all files of this node, or to free the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
@@ -32,7 +33,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::body::RequestBody;
 use super::{Response, pages};
 use crate::client_api::{BodyLimits, ClientApi};
-use crate::cluster::AdminError;
+use crate::cluster::{AdminError, RaiseRequest};
 use crate::disk::RoundReport;
 use crate::report::{BackupReport, BackupRequest, PartitionReport, Report};
 use crate::runtime;
@@ -42,13 +43,15 @@ use crate::server::{NodeRequest, OperatorOp};
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The method and the path after `/cartwheel/` of each request.
-pub(crate) static ROUTES: [(&str, &str); 16] = [
+pub(crate) static ROUTES: [(&str, &str); 18] = [
     ("GET", "status"),
     ("GET", "cluster"),
     ("GET", "cluster/plan"),
     ("POST", "cluster/stage"),
     ("POST", "cluster/clear"),
     ("POST", "cluster/commit"),
+    ("POST", "cluster/raise-n"),
+    ("POST", "cluster/cancel"),
     ("POST", "backup"),
     ("POST", "scrub"),
     ("POST", "compact"),
@@ -95,6 +98,13 @@ impl ClientApi {
             ("POST", "cluster/clear") => json(&self.change(AdminOp::Clear).await?),
             ("POST", "cluster/commit") => {
                 json(&self.change(OperatorOp::Commit(parse(bodies, head, body).await?)).await?)
+            }
+            ("POST", "cluster/raise-n") => {
+                let RaiseRequest { n } = parse(bodies, head, body).await?;
+                json(&self.change(AdminOp::StageN { n }).await?)
+            }
+            ("POST", "cluster/cancel") => {
+                json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
             }
             ("POST", "backup") => self.back_up(parse(bodies, head, body).await?).await,
             ("POST", "scrub") => begun(self.inspector.scrub()),
@@ -225,7 +235,7 @@ pub(crate) fn status_of(refused: &AdminError) -> StatusCode {
         "invalid" | "invalid_props" | "default_type" => StatusCode::BAD_REQUEST,
         "not_found" | "unknown_node" | "undefined" => StatusCode::NOT_FOUND,
         "already_active" | "not_active" | "status" | "too_few_members" | "nothing_to_do" | "changed"
-        | "exists" => StatusCode::CONFLICT,
+        | "exists" | "stopped" | "not_cancellable" => StatusCode::CONFLICT,
         "not_kept" | "storage_failed" => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }

@@ -3,7 +3,10 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 use tokio::sync::oneshot;
 
 use super::Server;
-use crate::cluster::{AdminAnswer, AdminError, ChangeReport, CommitRequest, fingerprint, refusal};
+use crate::cluster::{
+    AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, refusal,
+};
+use crate::generation::member_id;
 use crate::security::{self, SecurityRequest};
 
 /// A commit waits for the disk, but an operator rarely has more than one running.
@@ -17,6 +20,7 @@ pub(crate) enum OperatorOp {
     Core(AdminOp),
     Stage(ChangeReport),
     Commit(CommitRequest),
+    Cancel(CancelRequest),
     Security(SecurityRequest),
 }
 
@@ -61,14 +65,30 @@ impl Server {
                 let refused = |why: String| AdminError::new("invalid", why);
                 (AdminOp::SetMetadata { changes: changes.map_err(refused)? }, None)
             }
-            OperatorOp::Commit(CommitRequest { plan: None }) => (AdminOp::Commit { shown: None }, None),
-            OperatorOp::Commit(CommitRequest { plan: Some(shown) }) => {
+            // The core says why a node that does not serve cannot do these.
+            OperatorOp::Commit(_) | OperatorOp::Cancel(_) if !status.serves() => (AdminOp::Plan, None),
+            OperatorOp::Commit(CommitRequest { plan: shown, force }) => {
                 let refused = |error: PlanError| refusal(cluster, &error, None);
                 let plan = cluster.plan().map_err(refused)?;
-                if fingerprint(&plan) != shown {
+                if shown.is_some_and(|shown| fingerprint(&plan) != shown) {
                     return Err(refused(PlanError::Changed));
                 }
+                self.check_commit(&plan, force)?;
                 (AdminOp::Commit { shown: Some(plan) }, None)
+            }
+            OperatorOp::Cancel(CancelRequest { dead }) => {
+                let ids: Vec<_> = dead.iter().map(|name| member_id(cluster, name)).collect();
+                if let Some((name, _)) =
+                    dead.iter().zip(&ids).find(|(_, node)| !cluster.members.contains_key(node))
+                {
+                    return Err(AdminError::new(
+                        "unknown_node",
+                        format!("{name} is no node of this cluster"),
+                    ));
+                }
+                cluster.clone().cancel(&ids).map_err(|error| refusal(cluster, &error, None))?;
+                self.check_cancel(&ids)?;
+                (AdminOp::Cancel { dead: ids }, None)
             }
         })
     }
@@ -79,7 +99,8 @@ impl Server {
         let cluster = status.cluster();
         let refused = |error: PlanError| refusal(cluster, &error, staged.as_ref());
         let response = result.map_err(refused).map(|plan| {
-            let is_possible = plan.is_some() || cluster.staged.value.is_empty();
+            let is_possible =
+                plan.is_some() || (cluster.staged.value.is_empty() && cluster.staged_n().is_none());
             let problem = if is_possible { None } else { cluster.plan().err() };
             AdminAnswer::of(cluster, plan.as_ref(), problem.map(refused))
         });

@@ -39,7 +39,9 @@ impl Proof {
         match self {
             Self::NoTls => true,
             Self::NoCertificate => false,
-            Self::Certificate { names, .. } => names.iter().any(|its| its == name),
+            Self::Certificate { names, .. } => {
+                names.iter().any(|its| its == crate::generation::base_name(name))
+            }
         }
     }
 

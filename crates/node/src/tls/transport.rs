@@ -73,7 +73,7 @@ impl Transport {
         let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
         let client = tls.files.present().client.clone();
         let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
-        let server = ServerName::try_from(name.to_owned()).map_err(|_| {
+        let server = ServerName::try_from(crate::generation::base_name(name).to_owned()).map_err(|_| {
             format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
         })?;
         let stream = TlsConnector::from(client).connect(server, stream).await;

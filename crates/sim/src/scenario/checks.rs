@@ -12,6 +12,14 @@ use super::{DiskSpec, Fault, Promise, Scenario, Span};
 const NODES_MAX: u32 = 1_000;
 
 impl Scenario {
+    /// Returns the highest N that the cluster can get.
+    pub(crate) fn n_max(&self) -> u8 {
+        let raised = self
+            .all_faults()
+            .filter_map(|fault| if let Fault::RaiseN { n, .. } = fault { Some(*n) } else { None });
+        raised.fold(self.cluster.n, u8::max)
+    }
+
     /// Checks the rules that the types cannot express.
     pub(crate) fn check(&self) -> Result<(), (String, String)> {
         self.check_cluster()?;
@@ -183,7 +191,7 @@ impl Scenario {
             let message = format!("node {node}; allowed: 1 to {nodes} (cluster.nodes + cluster.spares)");
             return wrong("", message);
         }
-        let (n, keys, buckets) = (self.cluster.n, self.workload.keys, self.workload.buckets);
+        let (n, keys, buckets) = (self.n_max(), self.workload.keys, self.workload.buckets);
         let (kind, named) = (self.workload.kind.name(), self.workload.kind.keys_name());
         match fault {
             Fault::SetBucketProps { n_val: Some(n_val), .. } if !(1..=n).contains(n_val) => {
@@ -215,6 +223,10 @@ impl Scenario {
                 }
             }
             Fault::After { then, .. } => self.check_aimed_faults(then)?,
+            Fault::RaiseN { n, .. } => {
+                let nodes = (self.cluster.nodes + self.cluster.spares).min(32);
+                check_range(".raise_n.n", (*n).into(), u32::from(self.cluster.n) + 1..=nodes, None)?;
+            }
             Fault::Reshare { weight, .. } => check_nonzero(".reshare.weight", (*weight).into())?,
             Fault::LateLink { percent, .. } => check_range(".late_link.percent", *percent, 1..=100, None)?,
             Fault::SlowNode { factor, .. } => check_nonzero(".slow_node.factor", (*factor).into())?,

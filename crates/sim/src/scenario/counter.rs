@@ -150,13 +150,17 @@ pub enum Counter {
     ClientMessagesLost,
     /// The judges have ruled on old writes, and the run has forgotten them.
     Checkpoints,
+    /// An operator has committed a higher N.
+    NRaises,
+    /// An operator has cancelled a change.
+    Cancellations,
 }
 
 impl Counter {
     /// Campaigns use these as the rare events that a run can reach.
     pub const ALL: &'static [Self] = <Self as VariantArray>::VARIANTS;
     /// The counters of injected faults and of the losses that they cause, rather than of reactions of the cluster.
-    pub const FAULTS: [Self; 45] = [
+    pub const FAULTS: [Self; 47] = [
         Self::Crashes,
         Self::UnsyncedUpdatesLost,
         Self::Partitions,
@@ -201,6 +205,8 @@ impl Counter {
         Self::Rollbacks,
         Self::DiskStalls,
         Self::Reshares,
+        Self::NRaises,
+        Self::Cancellations,
         Self::AimedFaults,
     ];
 

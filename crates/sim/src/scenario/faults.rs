@@ -209,6 +209,14 @@ pub enum Fault {
     /// The faults in `then` wait for the first `event` since `at`: that of `node`, or else of any node. Their own `at`
     /// is the delay after the event.
     After { at: Span, event: Trigger, node: Option<u32>, then: Vec<Fault> },
+    /// An operator raises N, as soon as the cluster has enough members.
+    RaiseN { at: Span, n: u8 },
+    /// An operator cancels the next change that copies data. The nodes that it adds leave again, but those in `dead` are destroyed.
+    Cancel {
+        at: Span,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        dead: Vec<u32>,
+    },
 }
 
 /// Scenario files write this as the `event` of an `after` fault.
@@ -353,6 +361,8 @@ impl Fault {
             | Self::SetQuorums { at, .. }
             | Self::ResetProps { at, .. }
             | Self::After { at, .. }
+            | Self::RaiseN { at, .. }
+            | Self::Cancel { at, .. }
             | Self::Remove { at, .. } => (at, None),
         }
     }
@@ -440,7 +450,7 @@ impl Fault {
             | Self::ResetProps { node, .. }
             | Self::Remove { node, .. } => one(node),
             Self::CopyStopped { nodes, .. } | Self::RollBack { nodes, .. } => nodes.is_empty() || list(nodes),
-            Self::RestoreCluster { empty, .. } => {
+            Self::RestoreCluster { empty, .. } | Self::Cancel { dead: empty, .. } => {
                 list(empty);
                 true
             }
@@ -458,7 +468,7 @@ impl Fault {
                 *pairs = pairs.iter().filter_map(renamed).collect();
                 !pairs.is_empty()
             }
-            Self::RollingRestart { .. } | Self::PowerCut { .. } => true,
+            Self::RollingRestart { .. } | Self::PowerCut { .. } | Self::RaiseN { .. } => true,
         }
     }
 

@@ -63,6 +63,7 @@ impl Simulator<'_> {
             | Fault::Replace { .. }
             | Fault::Remove { .. }
             | Fault::Reshare { .. } => self.request_membership_change(origin, fault),
+            Fault::RaiseN { .. } | Fault::Cancel { .. } => self.request_plan_change(origin, fault),
             Fault::SetBucketProps { .. }
             | Fault::SetProps { .. }
             | Fault::SetQuorums { .. }

@@ -52,7 +52,7 @@ impl Simulator<'_> {
         }
         let mut keys = self.healing.unequal_keys.take().unwrap_or_else(|| self.clients.keys().to_vec());
         keys.retain(|key| {
-            let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
+            let homes = ring.read_homes(ring.partition(key.token()), self.rings.n);
             let first = self.processes[homes[0].0 as usize - 1].disk.read(key);
             let is_equal = |(process, node): (&Process, u64)| {
                 let is_home = homes.iter().any(|home| home.0 == node);

@@ -1,9 +1,12 @@
 //! Simulates operators, who start new nodes and change the cluster's members. They repeat each step until it succeeds.
 
+mod plans;
+
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Change, Cluster, Departure, MemberStatus, Plan, PlanError};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 
+use self::plans::PlanTask;
 use super::fault_log::{Origin, Strike};
 use super::settings::{SettingState, SettingTask};
 use super::{Event, Process, Simulator};
@@ -16,6 +19,7 @@ const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
     tasks: Vec<MembershipTask>,
+    plans: Vec<PlanTask>,
     pub settings: Vec<SettingTask>,
 }
 
@@ -52,6 +56,7 @@ enum Step {
 impl Operator {
     pub fn is_idle(&self) -> bool {
         self.tasks.iter().all(|task| task.step == Step::Done)
+            && self.plans.iter().all(|task| task.is_done)
             && self.settings.iter().all(|task| task.state == SettingState::Done)
     }
 
@@ -137,7 +142,7 @@ impl Simulator<'_> {
             Change::Replace { with, .. } if !is_new(with.0 as u32 - 1) => {
                 Err("`with` is no unused spare node")
             }
-            Change::Remove if staying < self.scenario.cluster.n.into() => Err(TOO_FEW_MEMBERS),
+            Change::Remove if staying < self.rings.n.into() => Err(TOO_FEW_MEMBERS),
             _ => Ok(()),
         }
     }
@@ -206,7 +211,10 @@ impl Simulator<'_> {
 
     pub(super) fn on_admin_reply(&mut self, reply: &AdminReply) {
         let Some(index) = self.operator.tasks.iter().position(|task| task.call == Some(reply.call)) else {
-            return self.on_setting_reply(reply);
+            if !self.on_plan_reply(reply) {
+                self.on_setting_reply(reply);
+            }
+            return;
         };
         let task = &mut self.operator.tasks[index];
         task.on_reply(&reply.result);

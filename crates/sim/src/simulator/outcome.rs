@@ -158,7 +158,7 @@ impl Simulator<'_> {
     }
 
     pub(super) fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
-        let homes = ring.read_homes(ring.partition(key.token()), self.scenario.cluster.n);
+        let homes = ring.read_homes(ring.partition(key.token()), self.rings.n);
         homes.iter().map(move |home| (*home, self.processes[home.0 as usize - 1].disk.read(key)))
     }
 

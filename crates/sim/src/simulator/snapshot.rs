@@ -74,7 +74,11 @@ fn find_key(keys: &[Key], name: &str) -> Result<Key, ReplayError> {
 impl Simulator<'_> {
     pub(super) fn recorded(self) -> Self {
         let (nodes, clients) = (self.processes.len() as u32, self.clients.clients() as u32);
-        let recorder = Recorder::new(nodes, clients, (self.latest_ring(), self.scenario.cluster.n));
+        let recorder = Recorder::new(
+            nodes,
+            clients,
+            (self.latest_ring().with_founding_n(self.scenario.cluster.n), self.rings.n),
+        );
         Self { recorder: Some(Box::new(recorder)), ..self }
     }
 
@@ -133,7 +137,7 @@ impl Simulator<'_> {
     }
 
     fn key_place(&self, ring: &Ring, key: &Key) -> KeyPlace {
-        let placement = ring.placement(key.token(), self.scenario.cluster.n);
+        let placement = ring.placement(key.token(), self.rings.n);
         let homes = placement.homes();
         let fallbacks = placement.list.fallbacks().iter().filter(|node| !homes.contains(node));
         KeyPlace {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::{
-    Change, Cluster, Contact, Departure, LastBoot, METADATA_NAME_BYTES_MAX, Member, MemberStatus,
+    Change, Cluster, Contact, Departure, LastBoot, METADATA_NAME_BYTES_MAX, Member, MemberStatus, Metadata,
     MetadataValue, Progress, Register, Share,
 };
 use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVersion};
@@ -35,11 +35,14 @@ convert! {
             decode {
                 let members = decode_list("members", required("cluster.members", members)?, decode_member)?;
                 let n = u8::from_wire(n, "cluster.n")?;
-                let decode_props = |written| props::decode_checked(written, n);
-                let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
-                let types = decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n))?;
+                let ring = Ring::with_founding_n(&ring, n);
                 let metadata = metadata.unwrap_or_default();
-                let metadata = decode_list("entries kept for drivers", metadata, decode_entry)?;
+                let metadata: Metadata = decode_list("entries kept for drivers", metadata, decode_entry)?;
+                // Properties can have been set under a higher N, even if that was taken back since.
+                let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
+                let decode_props = |written| props::decode_checked(written, n_max);
+                let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
+                let types = decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n_max))?;
             }
     }
 }

@@ -101,6 +101,10 @@ convert! {
         [node, change: "staged.change"] {AdminOp::Stage { node, change }}
             = {schema::AdminOp::Stage(StagedChange { node, change })}
         [] {AdminOp::Clear} = {schema::AdminOp::Clear(NoData {})}
+        [n: "admin.n"] {AdminOp::StageN { n }} = {schema::AdminOp::StageN(n)}
+        [] {AdminOp::Cancel { dead }} = {schema::AdminOp::Cancel(schema::Cancel { dead })}
+            encode { let dead = dead.iter().map(|node| schema::DeadNode { node: node.0 }).collect(); }
+            decode { let dead = dead.into_iter().map(|it| NodeId(it.node)).collect(); }
         [] {AdminOp::Plan} = {schema::AdminOp::Plan(NoData {})}
         [] {AdminOp::Commit { shown }} = {schema::AdminOp::Commit(schema::Commit { shown })}
             encode { let shown = shown.as_ref().map(encode_plan); }

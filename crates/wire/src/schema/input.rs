@@ -140,10 +140,16 @@ schema! {
             ActivateType: bytes = 9,
             SetTypeProps(WrittenProps) = 10,
             SetMetadata(Entries) = 11,
+            StageN: uint32 = 20,
+            Cancel(Cancel) = 21,
         },
     }
 
     message Entries { changes: Vec<Entry> = 1 }
+
+    message Cancel { dead: Vec<DeadNode> = 1 }
+
+    message DeadNode { node: fixed64 = 1 }
 
     message Commit { shown: Option<Plan> = 1 }
 

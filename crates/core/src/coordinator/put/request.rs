@@ -19,6 +19,8 @@ pub(crate) struct PutRequest {
     pub key: Key,
     pub write: Arc<Write>,
     pub needs: Needs,
+    /// The cluster's N from which `needs` follows. Only the node that has the client's request knows it.
+    pub cluster_n: Option<u8>,
     pub expires_at: Instant,
     /// This is true if another node may have executed the put, for example one of an earlier release that has not answered an offer.
     pub may_be_done: bool,
@@ -30,7 +32,16 @@ pub(crate) struct PutRequest {
 
 impl PutRequest {
     pub fn new(key: Key, write: Arc<Write>, needs: Needs, expires_at: Instant) -> Self {
-        Self { key, write, needs, expires_at, may_be_done: false, was_refused: false, is_last_resort: false }
+        Self {
+            key,
+            write,
+            needs,
+            cluster_n: None,
+            expires_at,
+            may_be_done: false,
+            was_refused: false,
+            is_last_resort: false,
+        }
     }
 
     /// Returns the error for a put whose outcome is unknown.

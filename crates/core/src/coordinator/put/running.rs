@@ -82,7 +82,11 @@ impl Put {
             policy: cx.policy(&request.key),
             ring: cx.env.cluster.ring.version(),
             callers,
-            tally: if placement.joint.is_some() { Tally::joint(needs) } else { Tally::new(needs) },
+            tally: if placement.joint.is_some() {
+                Tally::joint(needs).within(cx.env.cluster.ring.n_of_read_and_joint())
+            } else {
+                Tally::new(needs)
+            },
             slots,
             earlier_dot,
             ticket: None,

@@ -127,7 +127,9 @@ pub(in crate::simulator) fn lossy_nodes(fault: &Fault) -> &[u32] {
         | Fault::DamageDisk { node, .. }
         | Fault::Replace { node, .. }
         | Fault::Remove { node, .. } => std::slice::from_ref(node),
-        Fault::RollBack { nodes, .. } | Fault::RestoreCluster { empty: nodes, .. } => nodes,
+        Fault::RollBack { nodes, .. }
+        | Fault::RestoreCluster { empty: nodes, .. }
+        | Fault::Cancel { dead: nodes, .. } => nodes,
         _ => &[],
     }
 }

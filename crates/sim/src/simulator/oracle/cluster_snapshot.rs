@@ -20,7 +20,7 @@ pub(crate) struct ClusterSnapshot<'a> {
     /// The true time, which no node knows exactly.
     pub at_ns: u64,
     pub rings: &'a Rings,
-    /// The cluster's N. Each key has this many homes, even if its bucket says less.
+    /// The highest N of the run. Each ring gives a key only the homes of its own N, even if the bucket says less.
     pub n: u8,
     pub truth: &'a Truth,
     pub processes: &'a [Process],
@@ -30,15 +30,17 @@ pub(crate) struct ClusterSnapshot<'a> {
 /// The ring versions that nodes use or have used recently, each with the last time that it was in use.
 #[derive(Debug)]
 pub(crate) struct Rings {
+    /// The highest N of the run.
+    pub n: u8,
     versions: Vec<(Ring, u64)>,
     /// The homes of each partition in any of these ring versions. They are computed when they are first needed.
     homes: Vec<OnceCell<Vec<NodeId>>>,
 }
 
 impl Rings {
-    pub fn new(founding: Ring) -> Self {
+    pub fn new(founding: Ring, n: u8) -> Self {
         let homes = vec![OnceCell::new(); founding.partitions() as usize];
-        Self { versions: vec![(founding, 0)], homes }
+        Self { n, versions: vec![(founding, 0)], homes }
     }
 
     pub fn met(&mut self, at_ns: u64, ring: &Ring) {
@@ -81,7 +83,13 @@ impl<'a> ClusterSnapshot<'a> {
     /// Returns the number of homes of `key`, as `node` sees it. This is the cluster's N, unless the bucket has fewer.
     pub fn replicas(&self, node: NodeId, key: &Key) -> u8 {
         let Some(status) = self.status(node) else { return self.n };
-        if status.cluster().props.is_empty() { self.n } else { status.effective_props_of_key(key).n }
+        let cluster = status.cluster();
+        if cluster.props.is_empty() { cluster.homes_per_key() } else { status.effective_props_of_key(key).n }
+    }
+
+    pub fn replicas_of_get(&self, node: NodeId, key: &Key) -> u8 {
+        self.replicas(node, key)
+            .min(self.status(node).map_or(self.n, |status| status.cluster().homes_per_get()))
     }
 
     /// Returns the homes that `node` asks for `key`.
@@ -134,7 +142,7 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns the homes of `key` in any ring version that a response may be based on.
     pub fn homes(&self, key: &Key) -> &'a [NodeId] {
-        let Rings { versions, homes } = self.rings;
+        let Rings { versions, homes, .. } = self.rings;
         let partition = key.token().partition(homes.len() as u32);
         homes[partition.0 as usize].get_or_init(|| {
             let all =

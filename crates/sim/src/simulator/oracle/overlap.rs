@@ -77,10 +77,17 @@ impl OverlapOracle {
     ) {
         let (Some(then), Some(now)) = (self.puts.get(&(node, request)), snapshot.ring(node)) else { return };
         let Some(place) = snapshot.truth.place(write) else { return };
+        // A key with all homes keeps its writes here while N is raised. A home that a smaller set does not have cannot miss them.
         let n = snapshot.replicas(node, key);
-        let sets =
-            [then, now].into_iter().flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n));
-        let homes = sets.map(|set| count_homes(set, by)).min().unwrap_or(0);
+        let has_all = snapshot.status(node).is_some_and(|status| status.cluster().homes_per_key() == n);
+        let n = if has_all { snapshot.n } else { n };
+        let sets = [then, now]
+            .into_iter()
+            .flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n).zip(ring.n_of_sets()));
+        let homes = sets
+            .map(|(set, size)| count_homes(set, by) + usize::from(n.saturating_sub(size)))
+            .min()
+            .unwrap_or(0);
         // A pending get keeps the set of writes that were acknowledged when it began.
         let acked = Arc::make_mut(self.acked.get_or_insert_with(key.clone(), Arc::default));
         if acked.n != n {

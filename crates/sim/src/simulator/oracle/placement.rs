@@ -83,6 +83,7 @@ impl PlacementOracle {
 fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
     let count = |homes: &[NodeId]| homes.iter().collect::<BTreeSet<_>>().len().min(usize::from(n));
     let homes_min = count(ring.homes()).min(count(ring.next_homes().unwrap_or(ring.homes())));
+    let homes_min = ring.n_of_sets().into_iter().map(usize::from).fold(homes_min, usize::min);
     let fits = |homes: &[NodeId]| count(homes) == homes.len() && homes.len() >= homes_min;
     (0..ring.partitions()).map(Partition).all(|at| {
         let placement = ring.partition_placement(at, n);

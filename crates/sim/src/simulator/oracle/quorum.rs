@@ -87,7 +87,7 @@ impl QuorumOracle {
         if !status.serves() {
             self.waiting.insert((node, request.call), request.op.clone());
         }
-        let (needs, notfound_ok) = needs_of(&request.op, &status.effective_props_of_key(&key));
+        let (needs, notfound_ok) = needs_of(&request.op, &props_of(&request.op, &status, &key));
         if let ClientOp::Get(_) = request.op {
             let (answers, digests) = (Vec::new(), Vec::new());
             self.gets.insert(
@@ -107,7 +107,7 @@ impl QuorumOracle {
         }
         let Some(status) = snapshot.status(node).filter(|status| status.serves()) else { return };
         for (call, op) in self.waiting.extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |_, _| true) {
-            let needs_now = |key: &Key| needs_of(&op, &status.effective_props_of_key(key));
+            let needs_now = |key: &Key| needs_of(&op, &props_of(&op, &status, key));
             if let Some(put) = self.puts.get_mut(&call) {
                 put.needs = needs_now(&put.key).0;
             } else if let Some(get) = self.gets.get_mut(&call) {
@@ -219,7 +219,7 @@ impl QuorumOracle {
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
         let Some(answer) = answer else { return };
-        get.needs = get.needs.relaxed_for(snapshot.replicas(node, &get.key));
+        get.needs = get.needs.relaxed_for(snapshot.replicas_of_get(node, &get.key));
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         findings.count(Promise::QuorumTruth, 1);
         let keeps_one_value = findings.one_value.period(&get.key).is_some();
@@ -266,6 +266,13 @@ fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, s
         Some(homes) => resolve(homes, Quorum::Majority),
     };
     QuorumNeeds { n, total: resolve(quorum, default), homes, sloppy }
+}
+
+/// A get does not ask the new homes of a higher N until they have fetched their data.
+fn props_of(op: &ClientOp, status: &cartwheel_core::Status<'_>, key: &Key) -> EffectiveProps {
+    let props = status.effective_props_of_key(key);
+    let n_max = if let ClientOp::Get(_) = op { status.cluster().homes_per_get() } else { props.n };
+    EffectiveProps { n: props.n.min(n_max), ..props }
 }
 
 impl QuorumNeeds {

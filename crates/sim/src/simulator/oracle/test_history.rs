@@ -41,7 +41,7 @@ impl TestHistory {
     pub fn new(nodes: u64) -> Self {
         let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
         let network = Network::new(NetworkSpec::default(), Sites::default(), nodes as usize, Streams::new(1));
-        Self { rings: Rings::new(Ring::new(&members, 8, 3).unwrap()), truth: Truth::default(), network }
+        Self { rings: Rings::new(Ring::new(&members, 8, 3).unwrap(), 3), truth: Truth::default(), network }
     }
 
     pub fn write(&mut self, seen: &[WriteId]) -> WriteId {

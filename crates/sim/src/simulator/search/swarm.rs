@@ -7,6 +7,7 @@ mod listings;
 mod old_copies;
 mod one_value;
 mod places;
+mod plans;
 mod properties;
 mod requests;
 mod resurrections;
@@ -84,6 +85,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     requests::draw(stream, &mut scenario);
     places::draw(stream, &mut scenario);
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
+    plans::draw(stream, &mut scenario);
     scenario
 }
 

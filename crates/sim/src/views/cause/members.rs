@@ -7,7 +7,7 @@ use crate::views::trace::recording::StepKind;
 use crate::views::words::and;
 
 pub fn changes_members(fault: &Fault) -> bool {
-    ["join", "leave", "replace", "remove", "reshare"].contains(&fault.name())
+    ["join", "leave", "replace", "remove", "reshare", "raise_n", "cancel"].contains(&fault.name())
 }
 
 pub fn misplaced(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {

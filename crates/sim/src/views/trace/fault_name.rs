@@ -56,6 +56,8 @@ pub fn fault_name(fault: &Fault) -> String {
         | Fault::SetQuorums { bucket, .. }
         | Fault::ResetProps { bucket, .. } => format!("{node} changes the properties of bucket {bucket}"),
         Fault::SetType { .. } => format!("{node} changes a bucket type"),
+        Fault::RaiseN { n, .. } => format!("N is raised to {n}"),
+        Fault::Cancel { .. } => "a change is cancelled".into(),
         Fault::PowerCut { .. } => "all nodes crash".into(),
         Fault::RestoreCluster { .. } => "the cluster is restored".into(),
         Fault::CopyStopped { nodes, .. } => format!("the disk of {} is copied", some(nodes)),

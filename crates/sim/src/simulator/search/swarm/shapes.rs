@@ -29,7 +29,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-fn has_rollback(scenario: &Scenario) -> bool {
+pub(super) fn has_rollback(scenario: &Scenario) -> bool {
     scenario.fault.iter().any(|fault| matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. }))
 }
 

@@ -1,0 +1,122 @@
+//! Tests a cluster that begins with one node, and changes that are refused or taken back.
+
+use std::time::Duration;
+
+use crate::cart_workload::CartWorkload;
+use crate::cluster::{Cluster, Node, wait_until, wait_until_ok};
+use crate::http::{get, put};
+use crate::membership::{check_placement, cluster_report, member_status};
+
+const KEYS: usize = 100;
+
+fn write_keys(node: &Node) {
+    for key in 0..KEYS {
+        assert_eq!(
+            put(node.http, &format!("/buckets/b/keys/{key}"), None, "milk").expect("answered").status,
+            204
+        );
+    }
+}
+
+fn refusal(node: &Node, words: &[&str]) -> String {
+    let output = node.cluster_command(words);
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+fn wait_for_status(cluster: &Cluster, name: &str, status: &str) {
+    wait_until(&format!("{name} is {status}"), || {
+        member_status(&cluster_report(&cluster.nodes[0]), name) == status
+    });
+}
+
+#[test]
+fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = Vec::from(["n1", "n2", "n3", "n4", "n5"].map(|name| Node::new(&dir, name)));
+    let founder = nodes[0].peer;
+    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes.iter_mut().for_each(Node::start);
+    let mut cluster = Cluster { nodes, dir };
+    write_keys(&cluster.nodes[0]);
+    ["n2", "n3", "n4", "n5"].iter().for_each(|name| wait_for_status(&cluster, name, "joining"));
+    let workload =
+        CartWorkload::new(cluster.nodes.iter().map(|node| node.http).collect(), 10, Duration::from_millis(5));
+    std::thread::scope(|scope| {
+        let (_guard, workload) = (workload.start(), &workload);
+        (0..2).for_each(|client| drop(scope.spawn(move || workload.run_client(client))));
+        let wait_for_progress = || {
+            let before = workload.acknowledged_count();
+            wait_until("clients are served", || workload.acknowledged_count() >= before + 30);
+        };
+        wait_for_progress();
+        assert!(cluster.nodes[0].cluster_command_output(&["raise-n", "3"]).contains("cannot be committed"));
+        cluster.commit_changes(0, &[&["join", "n2"], &["join", "n3"]]);
+        wait_for_progress();
+        cluster.commit_changes(1, &[&["join", "n4"], &["join", "n5"]]);
+        wait_for_progress();
+    });
+    assert_eq!(cluster_report(&cluster.nodes[0]).ring.n, 3);
+    cluster.wait_until_quiet();
+    wait_until_ok("each key has three copies", || check_placement(&cluster, KEYS + 4));
+    assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
+    cluster.nodes[0].kill();
+    assert!(workload.assert_no_write_lost(&Vec::from_iter(&cluster.nodes[1..])) >= 90);
+    cluster.nodes[0].start();
+    wait_until("all three copies answer", || {
+        get(cluster.http(0), "/buckets/b/keys/7?r=3&pr=3").is_ok_and(|it| it.status == 200)
+    });
+}
+
+#[test]
+fn a_join_that_cannot_end_is_refused_or_cancelled_and_the_name_joins_again() {
+    let mut cluster = Cluster::of_three();
+    write_keys(&cluster.nodes[0]);
+    cluster.start_new_node("n4");
+    cluster.nodes[3].kill();
+    let operator = |cluster: &Cluster, words: &[&str]| cluster.nodes[0].cluster_command_output(words);
+    operator(&cluster, &["join", "n4"]);
+    wait_until("n4 is missed", || cluster.nodes[0].log().contains("no connection; trying again peer=\"n4\""));
+    assert!(refusal(&cluster.nodes[0], &["commit"]).contains("cannot end without n4"));
+    operator(&cluster, &["commit", "--force"]);
+    wait_until("it says what is missing", || {
+        operator(&cluster, &["transfers"]).contains("waiting: n4 does not answer")
+    });
+    assert!(refusal(&cluster.nodes[0], &["cancel"]).contains("--dead"));
+    operator(&cluster, &["cancel", "--dead", "n4"]);
+    operator(&cluster, &["transfers", "--watch"]);
+    wait_for_status(&cluster, "n4", "removed");
+
+    cluster.nodes[3].lose_disk();
+    cluster.nodes[3].start();
+    wait_for_status(&cluster, "n4~2", "joining");
+    cluster.commit_changes(0, &[&["join", "n4"]]);
+    cluster.commit_changes(0, &[&["leave", "n4"]]);
+    wait_until("n4 knows that it has left", || cluster.nodes[3].status()["member"] == "left");
+    cluster.nodes[3].terminate();
+    cluster.nodes[3].spawn();
+    wait_for_status(&cluster, "n4~3", "joining");
+    cluster.commit_changes(0, &[&["join", "n4"]]);
+    cluster.wait_until_quiet();
+    for key in 0..KEYS {
+        assert_eq!(
+            get(cluster.http(3), &format!("/buckets/b/keys/{key}?r=3")).expect("answered").body,
+            "milk"
+        );
+    }
+}
+
+#[test]
+fn a_founder_that_has_left_joins_again() {
+    let mut cluster = Cluster::of_three();
+    write_keys(&cluster.nodes[0]);
+    cluster.start_new_node("n4");
+    cluster.commit_changes(0, &[&["replace", "n3", "n4"]]);
+    wait_for_status(&cluster, "n3", "left");
+    cluster.nodes[2].terminate();
+    cluster.nodes[2].lose_disk();
+    cluster.nodes[2].spawn();
+    wait_for_status(&cluster, "n3~2", "joining");
+    cluster.commit_changes(0, &[&["join", "n3"]]);
+    assert_eq!(get(cluster.http(2), "/buckets/b/keys/1?r=3").expect("answered").body, "milk");
+}

@@ -1,0 +1,117 @@
+//! Takes a ring change back while the new homes still fetch their data. This module has no side effects.
+
+use alloc::vec::Vec;
+
+use super::cluster::Cluster;
+use super::member::MemberStatus;
+use super::plan::PlanError;
+use crate::id::NodeId;
+use crate::ring::Phase;
+
+impl Cluster {
+    /// Returns the members that the current ring change makes homes for the first time.
+    pub fn newcomers(&self) -> Vec<NodeId> {
+        let is_new = |node: &NodeId| !self.ring.homes().contains(node) && self.is_active(*node);
+        self.ring.members().iter().copied().filter(is_new).collect()
+    }
+
+    /// Returns to the old homes and the old N. The newcomers leave, and hand over what they hold. Those in `dead` are removed instead.
+    /// The status of a member only goes forward, so a change in which an old home departs cannot be taken back.
+    pub fn cancel(&mut self, dead: &[NodeId]) -> Result<(), PlanError> {
+        if self.ring.phase() != Some(Phase::Copying) {
+            return Err(PlanError::NotCopying);
+        }
+        let is_staying = |node: &&NodeId| self.status(**node) == Some(MemberStatus::Member);
+        if let Some(node) = self.ring.homes().iter().find(|node| !is_staying(node)) {
+            return Err(PlanError::Departs(*node));
+        }
+        let newcomers = self.newcomers();
+        if let Some(node) = dead.iter().copied().find(|node| !newcomers.contains(node)) {
+            let status = self.status(node).ok_or(PlanError::UnknownNode(node))?;
+            return Err(PlanError::Status { node, status, needed: "a node that this change adds" });
+        }
+        for node in newcomers {
+            self.set_status(
+                node,
+                if dead.contains(&node) { MemberStatus::Removed } else { MemberStatus::Leaving },
+            );
+        }
+        self.ring = self.ring.reversed();
+        self.want_n(None);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+
+    use quickcheck::quickcheck;
+
+    use super::*;
+    use crate::membership::{Change, Contact, Share};
+    use crate::ring::{Partition, Ring};
+
+    /// Returns a cluster that has `n` founders and N = `n`, and has committed `joins` and as much more N.
+    fn growing(n: u8, joins: u8) -> Cluster {
+        let founders: Vec<NodeId> = (1..=n.into()).map(NodeId).collect();
+        let mut cluster =
+            Cluster::founded(&founders, Ring::new(&founders, 8, n).unwrap(), n, &BTreeMap::new());
+        for node in (1..=u64::from(n + joins)).map(NodeId) {
+            cluster.set_contact(node, &Contact::default().published());
+            _ = cluster.stage(NodeId(1), node, Change::Join(Share::default()));
+        }
+        cluster.stage_n(NodeId(1), n + joins).unwrap();
+        cluster.commit(NodeId(1), None, None).unwrap();
+        cluster
+    }
+
+    /// Lets all members report that they are done with the present step.
+    fn take_step(cluster: &mut Cluster) {
+        let seen = cluster.ring.version();
+        for node in Vec::from_iter(cluster.active()) {
+            cluster.members.update(node, |it| {
+                (it.progress.seen, it.progress.received) = (seen, (0..8).map(Partition).collect())
+            });
+        }
+        cluster.take_steps();
+    }
+
+    quickcheck! {
+        fn gets_ask_the_new_homes_only_after_they_have_fetched(n: u8, joins: u8) -> bool {
+            let (n, joins) = (n % 4 + 1, joins % 4 + 1);
+            let mut cluster = growing(n, joins);
+            let copying = (cluster.homes_per_get(), cluster.homes_per_key(), cluster.transfers().0);
+            take_step(&mut cluster);
+            let switching = (cluster.homes_per_get(), cluster.ring.phase());
+            take_step(&mut cluster);
+            copying == (n, n + joins, 8 * usize::from(joins))
+                && switching == (n + joins, Some(Phase::Switching))
+                && (cluster.homes_per_get(), cluster.ring.phase()) == (n + joins, None)
+        }
+
+        fn a_cancel_wins_against_the_next_step_and_ends_with_the_old_homes(n: u8, joins: u8) -> bool {
+            let (n, joins) = (n % 4 + 1, joins % 4 + 1);
+            let mut cancelled = growing(n, joins);
+            let (old, mut advanced) = (cancelled.ring.homes().to_vec(), cancelled.clone());
+            take_step(&mut advanced);
+            cancelled.cancel(&[]).unwrap();
+            advanced.merge(&cancelled);
+            let meanwhile = (advanced.homes_per_get(), advanced.homes_per_key());
+            take_step(&mut advanced);
+            meanwhile == (n, n + joins)
+                && (advanced.ring.homes(), advanced.ring.phase(), advanced.homes_per_key()) == (&old[..], None, n)
+        }
+    }
+
+    #[test]
+    fn a_change_is_not_cancelled_after_the_copying_or_without_an_old_home() {
+        let mut cluster = growing(2, 1);
+        assert!(matches!(cluster.cancel(&[NodeId(1)]), Err(PlanError::Status { .. })));
+        let mut without_home = cluster.clone();
+        without_home.set_status(NodeId(2), MemberStatus::Removed);
+        assert_eq!(without_home.cancel(&[]), Err(PlanError::Departs(NodeId(2))));
+        take_step(&mut cluster);
+        assert_eq!(cluster.cancel(&[]), Err(PlanError::NotCopying));
+    }
+}

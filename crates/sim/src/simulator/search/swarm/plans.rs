@@ -1,0 +1,44 @@
+//! Draws clusters that raise N, and operators who cancel changes.
+
+use cartwheel_core::Quorum;
+
+use super::shapes::{has_rollback, hurry, resize};
+use super::{pick, settle};
+use crate::scenario::{Fault, QuorumSpec, Scenario, Span};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &scenario.cluster;
+    if stream.below(8) != 0 || cluster.nodes > 12 || cluster.old_ring || has_rollback(scenario) {
+        return;
+    }
+    let mut drawn = scenario.clone();
+    let (founders, kind) = (u32::from(cluster.n), stream.below(4));
+    if kind == 0 && cluster.homes.is_empty() && scenario.zone.is_empty() {
+        resize(&mut drawn, founders, cluster.partitions);
+    }
+    let Scenario { cluster, fault, duration, .. } = &mut drawn;
+    hurry(cluster);
+    let mut at = Span::from_ms(stream.between(500, duration.ns() / 2_000_000));
+    let (joins, first) = (stream.between(1, 2) as u32, cluster.nodes + cluster.spares + 1);
+    cluster.spares += joins;
+    fault.extend((first..first + joins).map(|node| Fault::Join { at, node }));
+    if kind < 3 {
+        // The faults that were drawn rely on W, so it must not fall.
+        if stream.below(2) == 0
+            && cluster.w.0.resolve(Quorum::Majority, cluster.n).is_ok_and(|w| w <= cluster.n / 2 + 1)
+        {
+            (cluster.r, cluster.w) = (QuorumSpec(Quorum::Majority), QuorumSpec(Quorum::Majority));
+        }
+        at = Span::from_ns(at.ns() + pick(stream, &[0, 0, 1_500]) * 1_000_000);
+        fault.push(Fault::RaiseN { at, n: cluster.n + stream.between(1, joins.into()) as u8 });
+    }
+    if kind > 1 {
+        let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
+        fault.push(Fault::Cancel { at, dead: Vec::new() });
+    }
+    drawn.settle = drawn.settle.max(settle(&drawn.cluster));
+    if drawn.check().is_ok() {
+        *scenario = drawn;
+    }
+}
