@@ -4,6 +4,7 @@
 //! client contains the user's name but no DNS name, so a client cannot pretend to be a node.
 
 mod authority;
+mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -53,7 +54,7 @@ pub struct Files {
     /// The directory with the files of the certificate authority.
     #[arg(long, value_name = "DIR")]
     ca: PathBuf,
-    /// The number of days until the certificate expires.
+    /// The number of days until the certificate expires. It expires with its authority at the latest.
     #[arg(long, default_value_t = CERTIFICATE_DAYS, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=36_500))]
     days: u32,
     /// The directory for the new files.

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use tempfile::NamedTempFile;
@@ -15,6 +15,26 @@ pub fn temporary_for(path: &Path) -> io::Result<NamedTempFile> {
         .suffix(".part")
         .permissions(Permissions::from_mode(0o666))
         .tempfile_in(directory(path))
+}
+
+/// Creates a file for users' values, which only its owner can read. An old file is replaced if possible, because another
+/// account may have opened it already. Pipes and devices keep their mode.
+pub fn create_private(path: &Path) -> io::Result<File> {
+    if is_replaceable(path) {
+        _ = fs::remove_file(path);
+    }
+    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+    if file.metadata()?.is_file() {
+        file.set_permissions(Permissions::from_mode(0o600))?;
+        file.set_len(0)?;
+    }
+    Ok(file)
+}
+
+/// Lets only their owner access all files that this process creates from now on. The library that writes the tables of the
+/// store has no setting for their mode.
+pub fn keep_new_files_private() {
+    rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
 }
 
 pub fn directory(path: &Path) -> &Path {
@@ -110,6 +130,24 @@ mod tests {
             assert_eq!(name_of_run(scenario, 7), name);
         }
         assert_eq!(name_of_run(&"ä".repeat(300), 7).len(), 202);
+    }
+
+    #[test]
+    fn a_private_file_is_private_whatever_was_there() {
+        let dir = tempfile::tempdir().unwrap();
+        let [old, target, link, new] = ["old", "target", "link", "new"].map(|name| dir.path().join(name));
+        for path in [&old, &target] {
+            fs::write(path, "public and long").unwrap();
+            fs::set_permissions(path, Permissions::from_mode(0o644)).unwrap();
+        }
+        std::os::unix::fs::symlink(&target, &link).unwrap();
+        let reader = File::open(&old).unwrap();
+        for path in [&old, &link, &new] {
+            create_private(path).unwrap().write_all(b"secret").unwrap();
+            assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o777, 0o600);
+            assert_eq!(fs::read_to_string(path).unwrap(), "secret");
+        }
+        assert_eq!(io::read_to_string(reader).unwrap(), "public and long");
     }
 
     #[test]

@@ -23,7 +23,7 @@ use self::key_state::RecordedKey;
 use self::situation::Situation;
 pub use self::time_arg::TimeArg;
 use crate::output::{print_line, print_progress, to_json};
-use crate::record::{Trace, write_file};
+use crate::record::{Trace, write_private_file};
 use crate::replay::Args;
 
 /// The duration that a report or a trace covers if the user does not set its start.
@@ -248,11 +248,11 @@ pub fn replay(query: &Args, trace: Option<Trace<'_>>) -> Result<ExitCode, String
         let merged = merger.finish();
         if let Some(path) = &query.report {
             let head = page::head(&recordings, &all, &merged, (since, until));
-            write_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
+            write_private_file(path, |out| write_with_head(&head.title, &head, &merged.recording, out))?;
             let steps = merged.recording.steps();
             print_progress(&format!("report        {steps} events in {}", path.display()));
         }
-        trace.map_or(Ok(()), |trace| trace.write(&merged.recording))?;
+        trace.map_or(Ok(()), |trace| trace.write_private(&merged.recording))?;
     }
     Ok(ExitCode::from(u8::from(all.iter().any(ReplayedBoot::differs))))
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER, TraceWriter};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use crate::files::cannot_write;
+use crate::files::{cannot_write, create_private};
 use crate::output::print_progress;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -41,13 +41,20 @@ impl TraceArgs {
 
 impl<'a> Trace<'a> {
     pub fn write(&self, recording: &Recording) -> Result<(), String> {
-        let mut file = self.create()?;
-        file.write(recording)?;
-        file.finish()
+        self.create()?.write_whole(recording)
+    }
+
+    /// Writes the trace of real nodes, which has users' values.
+    pub fn write_private(&self, recording: &Recording) -> Result<(), String> {
+        self.begin(create_private(self.path))?.write_whole(recording)
     }
 
     pub fn create(self) -> Result<TraceFile<'a>, String> {
-        let file = File::create(self.path).map_err(|error| cannot_write(self.path, &error))?;
+        self.begin(File::create(self.path))
+    }
+
+    fn begin(self, file: io::Result<File>) -> Result<TraceFile<'a>, String> {
+        let file = file.map_err(|error| cannot_write(self.path, &error))?;
         Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), out: BufWriter::new(file) })
     }
 }
@@ -62,6 +69,11 @@ pub struct TraceFile<'a> {
 impl TraceFile<'_> {
     pub fn write(&mut self, part: &Recording) -> Result<(), String> {
         self.writer.write(part, &mut self.out).map_err(|error| cannot_write(self.trace.path, &error))
+    }
+
+    fn write_whole(mut self, recording: &Recording) -> Result<(), String> {
+        self.write(recording)?;
+        self.finish()
     }
 
     pub fn finish(mut self) -> Result<(), String> {
@@ -81,7 +93,23 @@ impl TraceFile<'_> {
 }
 
 pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<(), String> {
-    let written = File::create(path).and_then(|file| {
+    fill(path, File::create(path), write)
+}
+
+/// Writes a file that has users' values.
+pub fn write_private_file(
+    path: &Path,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), String> {
+    fill(path, create_private(path), write)
+}
+
+fn fill(
+    path: &Path,
+    file: io::Result<File>,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), String> {
+    let written = file.and_then(|file| {
         let mut out = BufWriter::new(file);
         write(&mut out)?;
         out.flush()

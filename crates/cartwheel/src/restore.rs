@@ -24,6 +24,7 @@ pub struct Args {
 }
 
 pub fn run(Args { backup, config, as_another }: &Args) -> CommandResult {
+    crate::files::keep_new_files_private();
     let settings = Settings::load_with(config, environment())?;
     let identity = as_another.as_deref().map_or(RestoreTarget::Itself, RestoreTarget::Another);
     cartwheel_node::restore(&settings, backup, identity)?;

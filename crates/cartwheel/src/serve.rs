@@ -30,6 +30,7 @@ pub struct Args {
 }
 
 pub fn run(Args { config, stop_with_input }: Args) -> CommandResult {
+    crate::files::keep_new_files_private();
     let settings = Settings::load_with(&config, environment())?;
     let _log = start_log(settings.file.log);
     raise_file_limit(settings.file.connections_max);

@@ -184,9 +184,10 @@ impl<K: Kind> DataType<K> {
     /// # Errors
     ///
     /// It fails like a [`Put`](crate::Put), with [`Error::WrongType`] if the bucket has another data type, and with
-    /// [`Error::NotPresent`] if something to be removed does not exist.
+    /// [`Error::NotPresent`] if something to be removed does not exist. It refuses increments whose sum is beyond the range
+    /// of `i64`. With [`Error::CounterTooLarge`], the operations were done, and the handle has dropped them.
     ///
-    /// After an error, the handle keeps the operations, so `store` can be called again. If they may have been
+    /// After another error, the handle keeps the operations, so `store` can be called again. If they may have been
     /// done already, the client sends them again with the same id, so that nodes that remember the id do not do them twice.
     /// Until a node confirms them, all errors have [`Fate::Unknown`]. [`discard`](Self::discard) drops the operations.
     ///
@@ -195,8 +196,17 @@ impl<K: Kind> DataType<K> {
     /// they were done.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
         if let Some((message, retry)) = self.unconfirmed.clone() {
-            // If this attempt did nothing, an earlier one may still have been executed.
-            self.send(&message, retry).await.map_err(Error::with_unknown_fate)?;
+            match self.send(&message, retry).await {
+                // That error would claim that the pending operations were done too.
+                Err(Error::CounterTooLarge(_)) if K::op(&self.pending).is_some() => {}
+                // If this attempt did nothing, an earlier one may still have been executed.
+                sent => sent.map_err(Error::with_unknown_fate)?,
+            }
+        }
+        if let Some(sum) = K::oversized_sum(&self.pending) {
+            return Err(Error::Refused(format!(
+                "the increments of a counter add up to {sum}, which does not fit into 64 bits"
+            )));
         }
         if let Some(op) = K::op(&self.pending) {
             if K::removes(&self.pending) && self.context.is_none() {
@@ -239,7 +249,11 @@ impl<K: Kind> DataType<K> {
     /// A successful response confirms that the update was done.
     async fn send(&mut self, message: &DtUpdateReq, retry: RetryPolicy) -> Result<(), Error> {
         let call = Call::new(message, retry, self.timeout);
-        let response: DtUpdateResp = self.bucket.client.request(&call).await?;
+        let response = self.bucket.client.request(&call).await;
+        if matches!(response, Err(Error::CounterTooLarge(_))) {
+            (self.unconfirmed, self.last_value) = (None, None);
+        }
+        let response: DtUpdateResp = response?;
         self.unconfirmed = None;
         self.key = self.key.take().or(response.key);
         if message.return_body == Some(true) {

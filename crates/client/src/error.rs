@@ -87,6 +87,10 @@ pub enum Error {
         /// This field tells whether the request may have changed the data.
         fate: Fate,
     },
+    /// The update of a data type was done, and must not be repeated. But the node cannot return the value, because a counter
+    /// in it is beyond the range of `i64`. Its fate is [`Fate::Unknown`], like that of every write that is not safe to repeat.
+    #[error("{0}")]
+    CounterTooLarge(String),
     /// The node reported an error that this client does not know.
     #[error("{text}")]
     Failed {
@@ -157,6 +161,7 @@ impl Error {
             | Self::Broken { fate, .. }
             | Self::Failed { fate, .. }
             | Self::Protocol { fate, .. } => *fate,
+            Self::CounterTooLarge(_) => Fate::Unknown,
             _ => Fate::NotDone,
         }
     }
@@ -170,6 +175,7 @@ impl Error {
             | Self::Broken { fate, .. }
             | Self::Failed { fate, .. }
             | Self::Protocol { fate, .. } => *fate = Fate::Unknown,
+            Self::CounterTooLarge(_) => {}
             other => return Self::Failed { text: other.to_string(), fate: Fate::Unknown },
         }
         self

@@ -88,7 +88,7 @@ pub fn http(bytes: &[u8]) {
         Call::Props(props) if props.verb == PropsVerb::Set => drop(props.props(body)),
         Call::Props(_) => {}
         Call::List(list) => drop(list.listing()),
-        Call::Index(index) => drop(index.term_regex.as_deref().map(crate::listing::regex)),
+        Call::Index(index) => drop(index.term_filter()),
     }
 }
 

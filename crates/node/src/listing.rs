@@ -3,7 +3,7 @@
 
 use cartwheel_core::coverage::{CoverageError, Entry, Listing, Part};
 use cartwheel_core::id::CallId;
-use regex::bytes::{Regex, RegexBuilder};
+use cartwheel_riak::TermFilter;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::client_api::ClientApi;
@@ -13,11 +13,6 @@ use crate::server::{ListingRequest, NodeRequest};
 
 /// The maximum size of a response that is sent as a whole.
 pub(crate) const WHOLE_BYTES_MAX: usize = 64 << 20;
-const REGEX_BYTES_MAX: usize = 1 << 20;
-
-pub(crate) fn regex(text: &str) -> Result<Regex, String> {
-    RegexBuilder::new(text).size_limit(REGEX_BYTES_MAX).build().map_err(|error| error.to_string())
-}
 
 pub(crate) struct ListingParts {
     /// The listing ends when its user loses the permission.
@@ -26,7 +21,7 @@ pub(crate) struct ListingParts {
     part_receiver: mpsc::Receiver<Result<Part, CoverageError>>,
     call: CallId,
     metrics: ListingMetrics,
-    matches: Option<Regex>,
+    filter: Option<TermFilter>,
     entries_left: usize,
     /// The caller has taken a part, and the next one has not been requested yet.
     is_taken: bool,
@@ -34,18 +29,17 @@ pub(crate) struct ListingParts {
 }
 
 impl ListingParts {
-    /// Starts `listing`. It only returns entries whose term matches `matches`, or whose key matches if there are no
-    /// terms. The limit of the listing counts only these entries. The function fails with `NotAMember` if the node is
-    /// stopping.
+    /// Starts `listing`. It only returns entries that `filter` admits. The limit of the listing counts only these entries.
+    /// The function fails with `NotAMember` if the node is stopping.
     pub async fn begin(
         api: &ClientApi,
         reauthorization: Reauthorization,
         mut listing: Listing,
-        matches: Option<Regex>,
+        filter: Option<TermFilter>,
     ) -> Result<Self, CoverageError> {
         let metrics = api.metrics.listing();
         let entries_left = listing.limit.map_or(usize::MAX, |limit| limit as usize);
-        if matches.is_some() {
+        if filter.is_some() {
             // The node cannot know how many entries it has to read to find enough matches.
             listing.limit = None;
         }
@@ -62,7 +56,7 @@ impl ListingParts {
             part_receiver,
             call,
             metrics,
-            matches,
+            filter,
             entries_left,
             is_taken,
             has_ended,
@@ -95,10 +89,8 @@ impl ListingParts {
     }
 
     fn select(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
-        if let Some(matches) = &self.matches {
-            entries.retain(|Entry { term, key }| {
-                matches.is_match(if term.is_empty() { &key[..] } else { &term[..] })
-            });
+        if let Some(filter) = &self.filter {
+            entries.retain(|entry| filter.admits(entry));
         }
         entries.truncate(self.entries_left);
         self.entries_left -= entries.len();

@@ -21,4 +21,7 @@ pub mod pb;
 pub mod props;
 mod quorum;
 pub mod serve;
+mod term_filter;
 mod vtag;
+
+pub use term_filter::TermFilter;

@@ -58,10 +58,12 @@ pub fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     sync_directory(parent_of(path))
 }
 
-/// The content of the copy is durable when this returns.
+/// The content of the copy is durable when this returns. Only the owner may read it, whatever mode the original has.
 pub fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
-    fs::copy(from, to)?;
-    File::open(to)?.sync_all()
+    let mut original = File::open(from)?;
+    let mut copy = File::options().write(true).create(true).truncate(true).mode(0o600).open(to)?;
+    io::copy(&mut original, &mut copy)?;
+    copy.sync_all()
 }
 
 /// The new name is durable when this returns. Both paths must be entries of `dir`.

@@ -7,7 +7,6 @@ use cartwheel_riak::http::{BucketProps, Call, PropsVerb, Refusal, Response, pong
 use cartwheel_riak::props::Owner;
 use cartwheel_riak::serve::{Node, http as serve};
 use http::{Request, StatusCode};
-use regex::bytes::Regex;
 
 use super::node::SimulatedNode;
 
@@ -35,9 +34,7 @@ async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Respon
             Err(error) => list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))),
         },
         Call::Index(index) => {
-            let matches = index.term_regex.as_deref().map(Regex::new).transpose();
-            let matches = matches.map_err(|why| index.bad_regex(&why.to_string()))?;
-            let entries = node.list(index.listing.clone(), matches).await;
+            let entries = node.list(index.listing.clone(), index.term_filter()?).await;
             entries.map_or_else(|error| index.failed(&error), |entries| index.whole(&entries))
         }
     })

@@ -9,12 +9,12 @@ use cartwheel_core::coverage::{CoverageError, Entry, Listing};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::membership::{PlanError, Props};
 use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key};
+use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Node, Unavailable, shown_to_client};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
-use regex::bytes::Regex;
 
 /// This is the default of a real node's `body_bytes_max`.
 const VALUE_BYTES_MAX: usize = 8 << 20;
@@ -67,16 +67,18 @@ impl SimulatedNode {
         poll_fn(|_| self.answer.take().map_or(Poll::Pending, Poll::Ready)).await
     }
 
-    /// Returns the entries whose term `matches`, or whose key does if they have no term.
-    pub async fn list(&self, listing: Listing, matches: Option<Regex>) -> Result<Vec<Entry>, CoverageError> {
+    /// Returns the entries that `filter` admits.
+    pub async fn list(
+        &self,
+        listing: Listing,
+        filter: Option<TermFilter>,
+    ) -> Result<Vec<Entry>, CoverageError> {
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
-        let listing = Listing { limit: listing.limit.filter(|_| matches.is_none()), ..listing };
+        let listing = Listing { limit: listing.limit.filter(|_| filter.is_none()), ..listing };
         let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
             unreachable!("{WRONG}")
         };
-        let is_wanted = |Entry { term, key }: &Entry| {
-            matches.as_ref().is_none_or(|matches| matches.is_match(if term.is_empty() { key } else { term }))
-        };
+        let is_wanted = |entry: &Entry| filter.as_ref().is_none_or(|filter| filter.admits(entry));
         Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
     }
 

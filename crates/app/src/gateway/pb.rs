@@ -12,7 +12,6 @@ use cartwheel_riak::pb::{
 };
 use cartwheel_riak::props::Owner;
 use cartwheel_riak::serve::{Node, pb};
-use regex::bytes::Regex;
 
 use super::node::SimulatedNode;
 
@@ -87,9 +86,7 @@ async fn names(node: &SimulatedNode, listing: Listing) -> Result<Vec<Bytes>, Ref
 }
 
 async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Result<(), Refusal> {
-    let matches = index.term_regex.as_deref().map(Regex::new).transpose();
-    let matches = matches.map_err(|why| index.bad_regex(&why.to_string()))?;
-    let entries = node.list(index.listing.clone(), matches).await;
+    let entries = node.list(index.listing.clone(), index.term_filter()?).await;
     let entries = entries.map_err(|error| listing_refusal(&index.listing.query, &error))?;
     let continuation = index.continuation(entries.len(), entries.last());
     if !index.has_bodies {

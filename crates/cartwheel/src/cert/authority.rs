@@ -13,13 +13,19 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, SanType,
 };
 
+use super::verify::Verifier;
+use crate::output::print_progress;
+
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 /// The validity of a certificate begins this long before its creation, because the clocks of other machines may be
 /// behind.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3_600);
 const FILE_NAME: &str = "ca";
 
-pub struct Authority(Issuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: Issuer<'static, KeyPair>,
+    verifier: Verifier,
+}
 
 impl Authority {
     /// Returns the paths of the new files.
@@ -39,9 +45,11 @@ impl Authority {
         let [certificate, key] = ["pem", "key"].map(|end| dir.join(format!("{FILE_NAME}.{end}")));
         let pair = KeyPair::from_pem(&read(&key)?)
             .map_err(|error| format!("{}: contains no private key: {error}", key.display()))?;
-        let issuer = Issuer::from_ca_cert_pem(&read(&certificate)?, pair)
-            .map_err(|error| format!("{}: contains no CA certificate: {error}", certificate.display()))?;
-        Ok(Self(issuer))
+        let unusable = |why: String| format!("{}: {why}", certificate.display());
+        let verifier = Verifier::new(&read(&certificate)?, pair.public_key_raw()).map_err(unusable)?;
+        let issuer = Issuer::from_ca_cert_der(&verifier.authority, pair)
+            .map_err(|error| unusable(format!("contains no CA certificate: {error}")))?;
+        Ok(Self { issuer, verifier })
     }
 
     /// Writes a new key and its certificate to `dir`, and returns the paths of the files. `hosts` are those that clients use for a node.
@@ -67,8 +75,23 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate().map_err(|error| error.to_string())?;
-        let certificate = params.signed_by(&key, &self.0).map_err(|error| error.to_string())?;
-        write_pair(dir, name, &certificate.pem(), &key.serialize_pem())
+        let outlives_authority = params.not_after > self.verifier.expires;
+        if outlives_authority {
+            params.not_after = self.verifier.expires.into();
+        }
+        let certificate = params.signed_by(&key, &self.issuer).map_err(|error| error.to_string())?;
+        let verified = self.verifier.verify(certificate.der(), name, hosts);
+        verified.map_err(|why| {
+            format!("the certificate for {name:?} would not verify, so nothing is written: {why}")
+        })?;
+        let files = write_pair(dir, name, &certificate.pem(), &key.serialize_pem())?;
+        if outlives_authority {
+            let at = humantime::format_rfc3339_seconds(self.verifier.expires);
+            print_progress(&format!(
+                "warning: the certificate for {name:?} expires with its authority at {at}, and not after {days} days"
+            ));
+        }
+        Ok(files)
     }
 }
 
@@ -105,7 +128,7 @@ fn write_pair(dir: &Path, name: &str, certificate: &str, key: &str) -> Result<Ve
     let [certificate_path, key_path] = ["pem", "key"].map(|end| dir.join(format!("{name}.{end}")));
     // Both files are checked before anything is written, because a new key is useless with an old certificate.
     for path in [&certificate_path, &key_path] {
-        if path.exists() {
+        if path.symlink_metadata().is_ok() {
             return Err(format!("{}: already exists, and is not overwritten", path.display()));
         }
     }
@@ -145,6 +168,65 @@ mod tests {
         assert!(why.ends_with("n1.pem: already exists, and is not overwritten"), "{why}");
         assert_eq!(read(&files[1]).expect("there"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
+    }
+
+    /// Writes an authority as another tool might.
+    fn foreign_authority(change: fn(&mut CertificateParams)) -> tempfile::TempDir {
+        let (dir, key) = (tempfile::tempdir().expect("a directory"), KeyPair::generate().expect("a key"));
+        let mut params = new_params("other", 5);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        change(&mut params);
+        let certificate = params.self_signed(&key).expect("signed");
+        write_pair(dir.path(), FILE_NAME, &certificate.pem(), &key.serialize_pem()).expect("written");
+        dir
+    }
+
+    fn issue_in(dir: &Path, host: &str) -> Result<Vec<PathBuf>, String> {
+        Authority::open(dir)?.issue("n1", Some(&[host.to_owned()]), 397, dir)
+    }
+
+    #[test]
+    fn certificates_that_would_not_verify_are_not_written() {
+        let only_example = |params: &mut CertificateParams| {
+            let permitted_subtrees = vec![rcgen::GeneralSubtree::DnsName("example".to_owned())];
+            params.name_constraints =
+                Some(rcgen::NameConstraints { permitted_subtrees, excluded_subtrees: Vec::new() });
+        };
+        let mixed = foreign_authority(|_| {});
+        fs::write(mixed.path().join("ca.key"), KeyPair::generate().expect("a key").serialize_pem())
+            .expect("written");
+        for (dir, host, words) in [
+            (mixed, "a", "no certificate for the key"),
+            (foreign_authority(|it| it.not_after = it.not_before), "a", "has expired"),
+            (foreign_authority(|it| it.not_before = it.not_after), "a", "not valid yet"),
+            (foreign_authority(|it| it.is_ca = IsCa::ExplicitNoCa), "a", "may not sign"),
+            (foreign_authority(|it| it.key_usages = vec![KeyUsagePurpose::CrlSign]), "a", "may not sign"),
+            (
+                foreign_authority(|it| it.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth]),
+                "a",
+                "servers",
+            ),
+            (foreign_authority(|it| it.distinguished_name.push(DnType::CommonName, "n1")), "a", "same name"),
+            (foreign_authority(only_example), "a.example", "would not verify"),
+            (foreign_authority(|_| {}), "a.example.", "would not verify"),
+        ] {
+            let why = issue_in(dir.path(), host).expect_err(words);
+            assert!(why.contains(words), "{why}");
+            assert_eq!(fs::read_dir(dir.path()).expect("there").count(), 2, "{why}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_expires_with_its_authority_which_need_not_be_the_first_in_its_file() {
+        let (old, new) = (foreign_authority(|_| {}), foreign_authority(|it| it.not_after += DAY));
+        let [old_pem, new_pem] = [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("there"));
+        fs::write(new.path().join("ca.pem"), old_pem + &new_pem).expect("written");
+        let issued = read(&issue_in(new.path(), "::1").expect("issued")[0]).expect("there");
+        let expires = |text: &str| {
+            let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).expect("PEM");
+            pem.parse_x509().expect("a certificate").validity().not_after
+        };
+        assert_eq!(expires(&issued), expires(&new_pem));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -32,7 +33,7 @@ pub struct Child {
 impl Child {
     /// The node's output is appended to its log file. When the process ends, `exits` yields an [`Exit`].
     pub fn spawn(index: usize, node: &Node, exits: &mut JoinSet<Exit>) -> io::Result<Self> {
-        let log = File::options().append(true).create(true).open(&node.log)?;
+        let log = File::options().append(true).create(true).mode(0o600).open(&node.log)?;
         let mut child = Command::new(std::env::current_exe()?)
             .args(["serve", "--config"])
             .arg(&node.config)

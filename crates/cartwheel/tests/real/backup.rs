@@ -1,4 +1,5 @@
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use crate::cluster::{Cluster, Node, cartwheel, wait_until, wait_until_all_are_connected};
@@ -23,6 +24,16 @@ fn write_all(cluster: &Cluster, value: &str) {
     }
 }
 
+/// Checks a file, or all files below a directory.
+pub fn assert_private(path: &Path) {
+    match fs::read_dir(path) {
+        Ok(entries) => entries.for_each(|entry| assert_private(&entry.expect("an entry").path())),
+        Err(_) => {
+            assert_eq!(fs::metadata(path).expect("there").permissions().mode() & 0o777, 0o600, "{path:?}");
+        }
+    }
+}
+
 fn restore(cluster: &Cluster, node: usize, name: &str) -> std::process::Output {
     let node = &cluster.nodes[node];
     let mut restore = cartwheel();
@@ -37,6 +48,7 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
     for node in &cluster.nodes {
         let output = node.cluster_command_output(&["backup", "monday"]);
         assert!(output.contains("keys, ") && output.contains("backups/monday"), "{output}");
+        assert_private(&node.backup("monday"));
     }
     let again = cluster.nodes[0].cluster_command(&["backup", "monday"]);
     assert!(String::from_utf8_lossy(&again.stderr).contains("monday is there already"), "{again:?}");

@@ -34,6 +34,46 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
     assert_eq!(get(cluster.http(1), path).expect("answered").status, 404);
 }
 
+#[test]
+fn a_deleted_key_has_no_tag_but_the_date_of_its_delete() {
+    let cluster = Cluster::of_three();
+    let (http, path) = (cluster.http(0), "/buckets/b/keys/k");
+    let status = |method: &str, conditions: &[(&str, &str)]| {
+        let headers = [&[("Content-Type", "text/plain")], conditions].concat();
+        send(http, method, path, &headers, "").expect("answered").status
+    };
+    assert_eq!((status("PUT", &[]), status("DELETE", &[])), (204, 204));
+    let deleted = get(http, path).expect("answered");
+    let (any, vclock) = (("If-Match", "*"), ("X-Riak-Vclock", deleted.vclock().expect("a context")));
+    assert_eq!(["GET", "DELETE", "PUT"].map(|method| status(method, &[any])), [404, 404, 412]);
+    assert_eq!(status("DELETE", &[any, vclock]), 412);
+    assert_eq!(status("PUT", &[("If-Unmodified-Since", "Mon, 01 Jan 2024 00:00:00 GMT")]), 412);
+    assert_eq!(status("PUT", &[("If-None-Match", "*"), ("X-Riak-If-Not-Modified", vclock.1)]), 409);
+    assert_eq!(status("PUT", &[("If-None-Match", "*")]), 204);
+    assert_eq!(status("GET", &[]), 200, "the tombstone is no sibling");
+}
+
+#[test]
+fn counters_and_properties_have_preconditions_too() {
+    let cluster = Cluster::of_three();
+    let (counter, props) = ("/buckets/b/counters/k", "/buckets/b/props");
+    for (method, path, condition, status) in [
+        ("PUT", props, ("If-Match", "\"t\""), 412),
+        ("PUT", props, ("If-None-Match", "*"), 412),
+        ("PUT", props, ("If-Match", "*"), 204),
+        ("POST", counter, ("If-Match", "*"), 412),
+        ("POST", counter, ("If-None-Match", "*"), 204),
+        ("POST", counter, ("If-None-Match", "*"), 412),
+        ("GET", counter, ("If-Match", "\"t\""), 412),
+    ] {
+        let body = if path == props { r#"{"props":{"allow_mult":true}}"# } else { "1" };
+        let response =
+            send(cluster.http(0), method, path, &[("Content-Type", "application/json"), condition], body);
+        assert_eq!(response.expect("answered").status, status, "{method} {path} {condition:?}");
+    }
+    assert_eq!(get(cluster.http(0), counter).expect("answered").body, "1");
+}
+
 /// The client has lost the response to its first attempt, which has changed the entity tag.
 #[test]
 fn a_repeated_request_does_not_fail_because_of_its_first_attempt() {

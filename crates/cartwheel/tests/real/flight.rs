@@ -87,6 +87,12 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
         assert!(versions.len() == 1 && value.contains("secret butter"), "{node}");
     }
 
+    for (option, name) in [("--report", "private.html"), ("--trace", "private.json")] {
+        let file = cluster.dir.path().join(name);
+        successful_output(&replay(&dirs, &[option, file.to_str().expect("a path")]));
+        crate::backup::assert_private(&file);
+    }
+
     // In the middle of the recording, n2 is down, and another node stores hints for it.
     let boots = flight["boots"].as_array().expect("a list");
     let second = boots.iter().find(|boot| boot["node"] == "n2" && boot["boot"] == 2).expect("a boot");

@@ -33,6 +33,11 @@ pub trait Kind: sealed::Seal {
     fn removes(_: &Self::Ops) -> bool {
         false
     }
+    /// Returns a sum of increments that the protocol cannot carry.
+    #[doc(hidden)]
+    fn oversized_sum(_: &Self::Ops) -> Option<i128> {
+        None
+    }
     /// Checks whether the result would differ if the operations were done twice.
     #[doc(hidden)]
     fn adds_up(_: &Self::Ops) -> bool {
@@ -75,6 +80,10 @@ impl Kind for CounterKind {
         ops.op().map(|op| DtOp { counter_op: Some(op), ..DtOp::default() })
     }
 
+    fn oversized_sum(ops: &CounterOps) -> Option<i128> {
+        ops.oversized_sum()
+    }
+
     fn adds_up(_: &CounterOps) -> bool {
         true
     }
@@ -113,6 +122,10 @@ impl Kind for MapKind {
 
     fn removes(ops: &MapOps) -> bool {
         ops.removes()
+    }
+
+    fn oversized_sum(ops: &MapOps) -> Option<i128> {
+        ops.oversized_sum()
     }
 
     fn adds_up(ops: &MapOps) -> bool {

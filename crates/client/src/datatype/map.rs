@@ -130,6 +130,11 @@ impl MapOps {
             || self.maps.values().any(Self::removes)
     }
 
+    pub(super) fn oversized_sum(&self) -> Option<i128> {
+        let own = self.counters.values().find_map(CounterOps::oversized_sum);
+        own.or_else(|| self.maps.values().find_map(Self::oversized_sum))
+    }
+
     pub(super) fn adds_up(&self) -> bool {
         self.counters.values().any(|ops| ops.op().is_some()) || self.maps.values().any(Self::adds_up)
     }

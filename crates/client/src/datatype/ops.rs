@@ -6,7 +6,7 @@ use cartwheel_riak::pb::message::{CounterOp, SetOp};
 /// The sum of the increments that have not been sent yet. A sum of 0 is not sent.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CounterOps {
-    by: i64,
+    by: i128,
 }
 
 /// The additions and removals that have not been sent yet. For each element, only the last call counts.
@@ -35,14 +35,19 @@ pub struct FlagOps {
 }
 
 impl CounterOps {
-    /// Adds `by`, which can be negative. If the sum exceeds the range of `i64`, it stops at the limit.
+    /// Adds `by`, which can be negative. [`store`](super::DataType::store) refuses a sum beyond the range of `i64`.
     pub fn increment(&mut self, by: i64) -> &mut Self {
-        self.by = self.by.saturating_add(by);
+        self.by += i128::from(by);
         self
     }
 
     pub(super) fn op(&self) -> Option<CounterOp> {
-        (self.by != 0).then_some(CounterOp { increment: Some(self.by) })
+        let by = i64::try_from(self.by).ok().filter(|by| *by != 0)?;
+        Some(CounterOp { increment: Some(by) })
+    }
+
+    pub(super) fn oversized_sum(&self) -> Option<i128> {
+        i64::try_from(self.by).is_err().then_some(self.by)
     }
 }
 

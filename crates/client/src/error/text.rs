@@ -5,7 +5,8 @@ use super::{Error, Fate, UnmetCondition};
 /// The first words of a message, and the error that they stand for.
 type ErrorPrefix = (&'static str, fn(String) -> Error);
 
-const ERROR_PREFIXES: [ErrorPrefix; 27] = [
+const ERROR_PREFIXES: [ErrorPrefix; 28] = [
+    (cartwheel_riak::pb::CHANGE_IS_DONE, Error::CounterTooLarge),
     ("Permission denied", Error::Denied),
     ("Security is enabled", Error::Denied),
     ("no_type", Error::NoSuchType),

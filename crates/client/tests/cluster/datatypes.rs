@@ -39,6 +39,20 @@ async fn concurrent_counter_updates_add_up() {
 }
 
 #[tokio::test]
+async fn a_counter_beyond_64_bits_is_an_error_and_can_be_lowered_again() {
+    let cluster = TestCluster::start(1).await.expect("a cluster");
+    let mut counter = bucket(&cluster, "counter").await.counter("large");
+    let unsent = counter.increment(i64::MAX).increment(1).store().await;
+    assert!(matches!(unsent, Err(Error::Refused(_))), "{unsent:?}");
+    assert_eq!(counter.increment(-1).store().await.expect("stored"), Some(&i64::MAX));
+    let done = counter.increment(2).store().await;
+    assert!(matches!(done, Err(Error::CounterTooLarge(_))), "{done:?}");
+    let why = counter.fetch().await.expect_err("too large").to_string();
+    assert!(why.contains("9223372036854775809"), "{why}");
+    assert_eq!(counter.increment(-3).store().await.expect("stored"), Some(&(i64::MAX - 1)));
+}
+
+#[tokio::test]
 async fn a_set_contains_what_was_added_and_not_removed() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let carts = bucket(&cluster, "set").await;

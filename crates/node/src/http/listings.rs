@@ -9,7 +9,7 @@ use super::RequestFailure;
 use super::admin::status_of;
 use super::stream::{ApiResponse, ChunkSender, chunk_channel};
 use crate::client_api::ClientApi;
-use crate::listing::{ListingParts, WHOLE_BYTES_MAX, regex};
+use crate::listing::{ListingParts, WHOLE_BYTES_MAX};
 use crate::runtime;
 use crate::security::{Denial, Reauthorization};
 
@@ -57,13 +57,12 @@ impl ClientApi {
         index: Index,
         reauthorization: Reauthorization,
     ) -> Result<ApiResponse, RequestFailure> {
-        let matches = index.term_regex.as_deref().map(regex);
-        let matches = matches.transpose().map_err(|why| index.bad_regex(&why))?;
+        let filter = index.term_filter()?;
         if index.is_head {
             return Ok(index.whole(&[]).into());
         }
         let failed = |error: CoverageError| RequestFailure::from(index.failed(&error));
-        let mut parts = ListingParts::begin(self, reauthorization, index.listing.clone(), matches)
+        let mut parts = ListingParts::begin(self, reauthorization, index.listing.clone(), filter)
             .await
             .map_err(failed)?;
         if !index.is_streamed {

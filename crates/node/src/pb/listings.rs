@@ -13,7 +13,7 @@ use cartwheel_riak::serve::Node;
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
 use crate::client_api::{ClientApi, new_request_id};
-use crate::listing::{ListingParts, WHOLE_BYTES_MAX, regex};
+use crate::listing::{ListingParts, WHOLE_BYTES_MAX};
 use crate::security::Reauthorization;
 
 /// Sends the keys of a bucket as they are found.
@@ -80,10 +80,10 @@ pub(super) async fn index(
     out: &mut ResponseWriter<'_>,
 ) -> Result<(), RequestFailure> {
     let index = Index::new(request)?;
-    let matches = index.term_regex.as_deref().map(regex).transpose().map_err(|why| index.bad_regex(&why))?;
+    let filter = index.term_filter()?;
     let (listing, query) = (index.listing.clone(), &index.listing.query);
     let failed = |error| listing_refusal(query, &error);
-    let mut parts = ListingParts::begin(api, reauthorization, listing, matches).await.map_err(failed)?;
+    let mut parts = ListingParts::begin(api, reauthorization, listing, filter).await.map_err(failed)?;
     if !index.is_streamed && !index.has_bodies {
         let all = collect(&mut parts, query).await?;
         let continuation = index.continuation(all.len(), all.last());

@@ -3,6 +3,7 @@ use cartwheel_core::membership::Bucket;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method};
 
+use super::condition::Preconditions;
 use super::datatype::{Api, DataType};
 use super::delete::Delete;
 use super::get::Get;
@@ -48,6 +49,20 @@ impl Call {
         route.check_method(&head.method)?;
         let query = Query::parse(head.uri.query(), defaults);
         let head = &Head { method: &head.method, headers: &head.headers, query };
+        let call = Self::of_route(route, head)?;
+        if matches!(call, Self::Props(_) | Self::List(_) | Self::Index(_)) {
+            let preconditions = match head.method.is_safe() {
+                true => Preconditions::for_read(head.headers),
+                false => Preconditions::for_other_change(head.headers)?,
+            };
+            preconditions
+                .refusal_without_tag()
+                .map_or(Ok(()), |response| Err(Refusal::Precondition(response.status())))?;
+        }
+        Ok(call)
+    }
+
+    fn of_route(route: Route, head: &Head) -> Result<Self, Refusal> {
         Ok(match (route, head.method) {
             (Route::Ping, _) => Self::Ping,
             (Route::Root, _) => Self::Resources(Resources::parse(head.headers)?),

@@ -1,5 +1,4 @@
-//! Handles conditional requests: it compares the object with the copy that a reader already has, and checks the
-//! preconditions of a request.
+//! Evaluates the preconditions of a request, in the order of RFC 9110, section 13.2.2.
 //!
 //! To check the preconditions of a write or a delete, the node reads the key first, like Riak. **This is not atomic**: the
 //! preconditions of two concurrent requests can both hold.
@@ -16,185 +15,231 @@ use super::response::{self, Response};
 use super::{fields, object};
 use crate::vtag;
 
-/// The entity tags and the date of the copy that a reader already has, from `If-None-Match` and `If-Modified-Since`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct CachedCopy {
-    etags: Option<Vec<String>>,
-    since: Option<SystemTime>,
-}
+const IF_NOT_MODIFIED: &str = "X-Riak-If-Not-Modified";
 
-impl CachedCopy {
-    pub fn parse(headers: &HeaderMap) -> Self {
-        Self { etags: etags(headers, &IF_NONE_MATCH), since: date(headers, &IF_MODIFIED_SINCE) }
+/// The members of all lines of `If-Match` or `If-None-Match`, as they were sent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct EntityTags(Vec<Vec<u8>>);
+
+impl EntityTags {
+    fn parse(headers: &HeaderMap, name: &HeaderName) -> Option<Self> {
+        let members = headers.get_all(name).iter().flat_map(|line| {
+            let mut is_quoted = false;
+            line.as_bytes().split(move |byte| {
+                is_quoted ^= *byte == b'"';
+                *byte == b',' && !is_quoted
+            })
+        });
+        headers.contains_key(name).then(|| Self(members.map(|tag| tag.trim_ascii().to_vec()).collect()))
     }
 
-    /// Entity tags take precedence over the date.
-    pub fn is_current(&self, etag: &str, modified: SystemTime) -> bool {
-        match &self.etags {
-            Some(tags) => contains_etag(tags, etag),
-            None => self.since.is_some_and(|since| modified < since + Duration::from_secs(1)),
-        }
+    fn has(&self, member: &str) -> bool {
+        self.0.iter().any(|tag| tag == member.as_bytes())
+    }
+
+    fn match_strongly(&self, etag: Option<&str>) -> bool {
+        self.has("*") || etag.is_some_and(|etag| self.has(&format!("\"{etag}\"")))
+    }
+
+    /// A tag without quotes counts as weak, because the parts of a multipart response show tags in this form.
+    fn match_weakly(&self, etag: Option<&str>) -> bool {
+        self.match_strongly(etag)
+            || etag.is_some_and(|etag| self.has(&format!("W/\"{etag}\"")) || self.has(etag))
     }
 }
 
-fn etags(headers: &HeaderMap, name: &HeaderName) -> Option<Vec<String>> {
-    let list = headers.get(name)?.to_str().ok()?;
-    Some(list.split(',').map(|tag| tag.trim().to_owned()).collect())
-}
-
+/// Returns `None` for what RFC 9110 says to ignore: an invalid date, or more than one.
 fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
-    httpdate::parse_http_date(headers.get(name)?.to_str().ok()?).ok()
+    let mut lines = headers.get_all(name).iter();
+    let text = lines.next().filter(|_| lines.next().is_none())?.to_str().ok()?;
+    // `httpdate` refuses a wrong day of the week and the years before 1970, but such dates are conditions too.
+    let parse = |text: &str| {
+        let (day, rest) = text.split_at(text.find([',', ' '])?);
+        ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday"].iter().find_map(
+            |name| {
+                let name = if day.len() == 3 { &name[..3] } else { name };
+                httpdate::parse_http_date(&format!("{name}{rest}")).ok()
+            },
+        )
+    };
+    parse(text).or_else(|| {
+        let year = text
+            .split(' ')
+            .find(|word| word.len() == 4 && word.parse().is_ok_and(|year: u16| year < 1970))?;
+        parse(&text.replace(year, "1972")).map(|_| SystemTime::UNIX_EPOCH - Duration::from_secs(1))
+    })
 }
 
-fn contains_etag(tags: &[String], etag: &str) -> bool {
-    let quoted = format!("\"{etag}\"");
-    tags.iter().any(|tag| tag == "*" || tag.strip_prefix("W/").unwrap_or(tag) == quoted)
+/// What preconditions are compared with.
+#[derive(Clone, Copy, Debug, Default)]
+struct Resource<'a> {
+    exists: bool,
+    etag: Option<&'a str>,
+    /// The time has whole seconds. For a deleted key, it is the time of the delete.
+    modified: Option<SystemTime>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Preconditions {
-    /// `If-Match`: the object must have one of these entity tags. `*`: the key must exist.
-    matches: Option<Vec<String>>,
-    /// `If-Unmodified-Since`: the object must not have been written after this time.
+    matches: Option<EntityTags>,
     unmodified_since: Option<SystemTime>,
-    /// `If-None-Match` and `If-Modified-Since`: the object must differ from the client's copy. Otherwise, a write is not
-    /// executed.
-    cached_copy: CachedCopy,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FailedPrecondition {
-    Failed,
-    /// The client has the current object.
-    NotModified,
+    none_match: Option<EntityTags>,
+    modified_since: Option<SystemTime>,
+    /// A reader that has the current object gets 304 instead of 412.
+    is_read: bool,
 }
 
 impl Preconditions {
-    /// Leaves `If-None-Match` and `If-Modified-Since` to [`CachedCopy`].
     pub fn for_read(headers: &HeaderMap) -> Self {
-        Self { cached_copy: CachedCopy::default(), ..Self::for_write(headers) }
+        Self { modified_since: date(headers, &IF_MODIFIED_SINCE), is_read: true, ..Self::for_write(headers) }
     }
 
     pub fn for_write(headers: &HeaderMap) -> Self {
-        // The coordinator checks `If-None-Match: *` (see [`for_put`]).
-        let any = headers.get(IF_NONE_MATCH).is_some_and(|tags| tags.as_bytes() == b"*");
-        let mut cached_copy = CachedCopy::parse(headers);
-        cached_copy.etags = cached_copy.etags.filter(|_| !any);
         Self {
-            matches: etags(headers, &IF_MATCH),
+            matches: EntityTags::parse(headers, &IF_MATCH),
             unmodified_since: date(headers, &IF_UNMODIFIED_SINCE),
-            cached_copy,
+            none_match: EntityTags::parse(headers, &IF_NONE_MATCH),
+            ..Self::default()
         }
     }
 
-    /// Unlike those of a write, these preconditions include `If-None-Match: *`.
-    pub fn for_delete(headers: &HeaderMap) -> Self {
-        Self { cached_copy: CachedCopy::parse(headers), ..Self::for_write(headers) }
+    /// Only the coordinator of a put checks Riak's own condition, so other changes refuse it.
+    pub fn for_other_change(headers: &HeaderMap) -> Result<Self, Refusal> {
+        if headers.contains_key(IF_NOT_MODIFIED) {
+            return Err(Refusal::Condition { header: IF_NOT_MODIFIED });
+        }
+        Ok(Self::for_write(headers))
     }
 
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 
-    /// Returns the precondition that does not hold, if any. `object` contains the entity tag of the object and the time
-    /// when it was written. `None`: the key does not exist.
-    pub fn check(&self, object: Option<(&str, SystemTime)>) -> Option<FailedPrecondition> {
-        let Some((etag, modified)) = object else {
-            return self.matches.as_ref().map(|_| FailedPrecondition::Failed);
+    /// Returns the status of the response if a precondition does not hold.
+    fn check(&self, Resource { exists, etag, modified }: Resource<'_>) -> Option<StatusCode> {
+        let has_changed = match &self.matches {
+            Some(tags) => !(exists && tags.match_strongly(etag)),
+            None => modified.zip(self.unmodified_since).is_some_and(|(modified, since)| modified > since),
         };
-        let has_other_etag = self.matches.as_ref().is_some_and(|tags| !contains_etag(tags, etag));
-        let was_written_later =
-            self.unmodified_since.is_some_and(|since| modified >= since + Duration::from_secs(1));
-        if has_other_etag || was_written_later {
-            return Some(FailedPrecondition::Failed);
+        let is_known = match &self.none_match {
+            Some(tags) => exists && tags.match_weakly(etag),
+            None => modified.zip(self.modified_since).is_some_and(|(modified, since)| modified <= since),
+        };
+        if has_changed || (is_known && !self.is_read) {
+            return Some(StatusCode::PRECONDITION_FAILED);
         }
-        match &self.cached_copy.etags {
-            Some(tags) => contains_etag(tags, etag).then_some(FailedPrecondition::Failed),
-            None => self.cached_copy.is_current(etag, modified).then_some(FailedPrecondition::NotModified),
-        }
+        is_known.then_some(StatusCode::NOT_MODIFIED)
     }
 
-    pub fn refusal(&self, found: &Answer) -> Option<Response> {
-        let object_tag = etag_of(&found.siblings);
-        let object_tag = object_tag.as_ref().map(|(etag, modified)| (etag.as_str(), *modified));
-        self.check(object_tag).map(|failed| match (failed, object_tag) {
-            (FailedPrecondition::NotModified, Some((etag, _))) => object::not_modified(etag),
-            _ => response::plain_page(StatusCode::PRECONDITION_FAILED),
+    fn response(&self, resource: Resource<'_>) -> Option<Response> {
+        self.check(resource).map(|status| match (status, resource.etag) {
+            (StatusCode::NOT_MODIFIED, Some(etag)) => object::not_modified(etag),
+            (StatusCode::NOT_MODIFIED, None) => response::empty(status),
+            _ => response::plain_page(status),
         })
     }
+
+    /// Returns the response if a precondition does not hold for a key.
+    pub fn refusal(&self, found: &Answer) -> Option<Response> {
+        let etag = etag_of(&found.siblings);
+        let latest = found.siblings.versions().iter().map(|version| version.written_at).max();
+        self.response(Resource {
+            exists: etag.is_some(),
+            etag: etag.as_deref(),
+            modified: latest.map(object::modified),
+        })
+    }
+
+    /// Returns the response if a precondition does not hold for the object that a read would return.
+    pub fn refusal_of_object(&self, etag: &str, modified: SystemTime) -> Option<Response> {
+        self.response(Resource { exists: true, etag: Some(etag), modified: Some(modified) })
+    }
+
+    /// Returns the response if a precondition does not hold for something that exists, but shows neither a tag nor a date.
+    pub fn refusal_without_tag(&self) -> Option<Response> {
+        self.response(Resource { exists: true, ..Resource::default() })
+    }
 }
 
-/// Returns the entity tag of an object and the time when it was written. `None`: the key does not exist.
-fn etag_of(siblings: &Siblings) -> Option<(String, SystemTime)> {
-    if !siblings.is_found() {
-        return None;
-    }
-    let etag = match siblings.versions() {
+/// Returns `None` if the key does not exist.
+fn etag_of(siblings: &Siblings) -> Option<String> {
+    siblings.is_found().then(|| match siblings.versions() {
         [version] => vtag::of_version(version.dot),
         _ => vtag::of_siblings(siblings),
-    };
-    let latest = siblings.versions().iter().map(|version| version.written_at).max()?;
-    Some((etag, object::modified(latest)))
+    })
 }
 
-/// Parses the condition that the coordinator of a put checks. This is not atomic: the conditions of two concurrent puts can
-/// both hold.
+/// Parses the condition that the coordinator of a put checks. It checks `If-None-Match: *` a second time, directly
+/// before the write. This is not atomic either.
 pub(super) fn for_put(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
-    if headers.get(IF_NONE_MATCH).is_some_and(|tags| tags.as_bytes() == b"*") {
-        return Ok(Some(Condition::NoneMatch));
-    }
-    Ok(fields::context(headers, "x-riak-if-not-modified")?.map(Condition::NotModified))
+    let must_be_new = EntityTags::parse(headers, &IF_NONE_MATCH).is_some_and(|tags| tags.has("*"));
+    let not_modified = fields::context(headers, IF_NOT_MODIFIED)?.map(Condition::NotModified);
+    Ok(not_modified.or(must_be_new.then_some(Condition::NoneMatch)))
 }
 
 #[cfg(test)]
 mod tests {
+    use http::HeaderValue;
+
     use super::*;
 
-    const HOUR: Duration = Duration::from_secs(3_600);
-
-    fn preconditions(name: &HeaderName, value: &str) -> Preconditions {
-        Preconditions::for_write(&HeaderMap::from_iter([(name.clone(), value.parse().expect("a value"))]))
-    }
+    /// The columns are a read and a write of the object `t`, and a write of a key that was deleted or never existed. The
+    /// object was written, and the key deleted, on 22 November 2026 at 08:36:55.
+    const CASES: &str = r#"
+        200 200 412 412 If-Match: "t"
+        200 200 412 412 If-Match: "s", "t" ,
+        200 200 412 412 If-Match: "é"|If-Match: "t"
+        200 200 412 412 If-Match: *
+        412 412 412 412 If-Match: "é"
+        412 412 412 412 If-Match: W/"t"
+        412 412 412 412 If-Match: "a,*,b"
+        412 412 412 412 If-Match: ,
+        304 412 200 200 If-None-Match: *
+        304 412 200 200 If-None-Match: W/"t"
+        304 412 200 200 If-None-Match: t
+        304 412 200 200 If-None-Match: "é"|If-None-Match: "t"
+        200 200 200 200 If-None-Match: "a,*,b"
+        200 200 200 200 If-Unmodified-Since: Sun, 22 Nov 2026 08:36:55 GMT
+        412 412 412 200 If-Unmodified-Since: Sun, 22 Nov 2026 08:36:54 GMT
+        412 412 412 200 If-Unmodified-Since: Monday, 22-Nov-26 08:36:54 GMT
+        412 412 412 200 If-Unmodified-Since: Sun Nov 22 08:36:54 2026
+        412 412 412 200 If-Unmodified-Since: Mon, 01 Jan 1900 00:00:00 GMT
+        200 200 200 200 If-Unmodified-Since: yesterday
+        200 200 412 412 If-Unmodified-Since: Sun, 22 Nov 2026 08:36:54 GMT|If-Match: "t"
+        304 200 200 200 If-Modified-Since: Sun, 22 Nov 2026 08:36:55 GMT
+        200 200 200 200 If-Modified-Since: Sun, 22 Nov 2026 08:36:54 GMT
+        200 200 200 200 If-Modified-Since: Sun, 22 Nov 2026 08:36:55 GMT|If-Modified-Since: Sun, 22 Nov 2026 08:36:56 GMT
+        200 200 200 200 If-Modified-Since: Sun, 22 Nov 2026 08:36:55 GMT|If-None-Match: "s"
+        412 412 412 412 If-None-Match: "t"|If-Match: "s""#;
 
     #[test]
-    fn preconditions_are_checked_against_the_object() {
-        let now = httpdate::parse_http_date("Sun, 22 Nov 2026 08:36:55 GMT").expect("a date");
-        let object = Some(("t1", now));
-        assert!(Preconditions::for_write(&HeaderMap::new()).is_empty());
-        for (name, value, with_t1, with_nothing) in [
-            (&IF_MATCH, "\"t1\"", None, Some(FailedPrecondition::Failed)),
-            (&IF_MATCH, "\"t0\", \"t1\"", None, Some(FailedPrecondition::Failed)),
-            (&IF_MATCH, "*", None, Some(FailedPrecondition::Failed)),
-            (&IF_MATCH, "\"t2\"", Some(FailedPrecondition::Failed), Some(FailedPrecondition::Failed)),
-            (&IF_NONE_MATCH, "\"t1\"", Some(FailedPrecondition::Failed), None),
-            (&IF_NONE_MATCH, "\"t2\"", None, None),
-            (&IF_UNMODIFIED_SINCE, "Sun, 22 Nov 2026 08:36:55 GMT", None, None),
-            (&IF_UNMODIFIED_SINCE, "Sun, 22 Nov 2026 08:36:54 GMT", Some(FailedPrecondition::Failed), None),
-            (
-                &IF_MODIFIED_SINCE,
-                "Sun, 22 Nov 2026 08:36:55 GMT",
-                Some(FailedPrecondition::NotModified),
-                None,
-            ),
-            (&IF_MODIFIED_SINCE, "Sun, 22 Nov 2026 08:36:54 GMT", None, None),
-        ] {
-            let preconditions = preconditions(name, value);
-            assert_eq!(preconditions.check(object), with_t1, "{name}: {value}");
-            assert_eq!(preconditions.check(None), with_nothing, "{name}: {value}, and nothing is there");
+    fn preconditions_follow_rfc_9110() {
+        let modified = httpdate::parse_http_date("Sun, 22 Nov 2026 08:36:55 GMT").ok();
+        let object = Resource { exists: true, etag: Some("t"), modified };
+        let deleted = Resource { modified, ..Resource::default() };
+        for case in CASES.trim().lines() {
+            let (expected, lines) = case.trim().split_at(16);
+            let lines = lines.split('|').map(|line| line.split_once(": ").expect("a header"));
+            let headers: HeaderMap = lines
+                .map(|(name, value)| {
+                    (
+                        name.parse().expect("a name"),
+                        HeaderValue::from_bytes(value.as_bytes()).expect("a value"),
+                    )
+                })
+                .collect();
+            let (read, write) = (Preconditions::for_read(&headers), Preconditions::for_write(&headers));
+            let statuses = [
+                read.check(object),
+                write.check(object),
+                write.check(deleted),
+                write.check(Resource::default()),
+            ];
+            assert_eq!(
+                statuses.map(|status| status.unwrap_or_default().as_u16().to_string()).join(" "),
+                expected.trim(),
+                "{case}"
+            );
         }
-        let later = Some(("t1", now + HOUR));
-        let old = preconditions(&IF_UNMODIFIED_SINCE, "Sun, 22 Nov 2026 08:36:55 GMT");
-        assert_eq!(old.check(later), Some(FailedPrecondition::Failed));
-    }
-
-    #[test]
-    fn the_coordinator_checks_that_a_key_does_not_exist() {
-        let headers = HeaderMap::from_iter([(IF_NONE_MATCH, "*".parse().expect("a value"))]);
-        assert!(Preconditions::for_write(&headers).is_empty());
-        assert_eq!(for_put(&headers), Ok(Some(Condition::NoneMatch)));
-        assert_eq!(
-            Preconditions::for_delete(&headers).check(Some(("t1", SystemTime::UNIX_EPOCH))),
-            Some(FailedPrecondition::Failed)
-        );
     }
 }

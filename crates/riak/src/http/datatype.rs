@@ -15,6 +15,7 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};
 
 use super::call::Head;
+use super::condition::Preconditions;
 use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response, set, with};
@@ -31,6 +32,9 @@ pub struct DataType {
     verb: Verb,
     includes_context: bool,
     pub timeout: Option<Duration>,
+    preconditions: Preconditions,
+    /// The options of the read that checks the preconditions of a change.
+    check: Option<ReadOptions>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +79,33 @@ impl DataType {
         } else {
             Verb::Read(head.query.read_options()?)
         };
-        Ok(Self { timeout: head.query.timeout_unless_zero()?, path, key, api, verb, includes_context })
+        let preconditions = match is_change {
+            true => Preconditions::for_other_change(head.headers)?,
+            false => Preconditions::for_read(head.headers),
+        };
+        let check =
+            (is_change && !preconditions.is_empty()).then(|| head.query.read_options()).transpose()?;
+        let timeout = head.query.timeout_unless_zero()?;
+        Ok(Self { path, key, api, verb, includes_context, timeout, preconditions, check })
+    }
+
+    /// Returns the read that is needed to check the preconditions of a change, if there are any.
+    pub(crate) fn read_op(&self) -> Option<ClientOp> {
+        self.check.map(ClientOp::Get)
+    }
+
+    /// Returns the final response if a precondition does not hold, or if the read failed. An earlier attempt of the same
+    /// `request` may have changed the key already, and its preconditions held.
+    pub(crate) fn check_preconditions(
+        &self,
+        request: RequestId,
+        found: &Result<Answer, ClientError>,
+    ) -> Option<Response> {
+        match found {
+            Ok(found) if found.siblings.by_request(request).is_some() => None,
+            Ok(found) => self.preconditions.refusal(found),
+            Err(error) => Some(response::failed(error)),
+        }
     }
 
     pub fn bucket(&self) -> Bucket {
@@ -177,6 +207,10 @@ impl DataType {
     fn render_done(&self, data_type: &BucketDataType, key: &Key, answer: &Answer) -> Response {
         let mut response = match (&self.verb, value_of(answer, data_type.kind)) {
             (Verb::Read(_), None) => self.not_found(data_type),
+            (Verb::Read(_), Some(value)) => {
+                let refusal = self.preconditions.refusal_without_tag();
+                refusal.unwrap_or_else(|| self.render_value(&value, &answer.context()))
+            }
             (Verb::Change { returns_value: false, .. }, _) | (_, None) => self.empty_response(),
             (_, Some(value)) => self.render_value(&value, &answer.context()),
         };
@@ -215,7 +249,7 @@ impl DataType {
 
 /// Parses the body of a request to one of the older counters: the number to add.
 fn amount(body: &[u8]) -> Result<i64, Box<Response>> {
-    let text = std::str::from_utf8(body).ok().map(|text| text.strip_prefix('+').unwrap_or(text));
+    let text = std::str::from_utf8(body).ok();
     text.and_then(|text| text.parse().ok())
         .ok_or_else(|| Box::new(response::plain_page(StatusCode::BAD_REQUEST)))
 }

@@ -29,20 +29,10 @@ pub struct Delete {
 
 impl Delete {
     pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
-        let header = "X-Riak-If-Not-Modified";
-        if head.headers.contains_key(header) {
-            return Err(Refusal::Condition { header });
-        }
+        let preconditions = Preconditions::for_other_change(head.headers)?;
         let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
         let (read, write) = head.query.delete_options()?;
-        Ok(Self {
-            key,
-            context,
-            read,
-            write,
-            timeout: head.query.timeout()?,
-            preconditions: Preconditions::for_delete(head.headers),
-        })
+        Ok(Self { key, context, read, write, timeout: head.query.timeout()?, preconditions })
     }
 
     /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the
@@ -69,10 +59,13 @@ impl Delete {
         let context = |answer: &Answer| self.context.clone().unwrap_or_else(|| answer.context());
         let response = match result {
             Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
+            // Preconditions do not count for a request that would fail without them.
+            Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
+                response::not_found(answer)
+            }
             Ok(answer) => match self.preconditions.refusal(answer) {
                 Some(failed) => failed,
-                None if answer.siblings.is_found() => return Ok(context(answer)),
-                None => response::not_found(answer),
+                None => return Ok(context(answer)),
             },
             Err(ClientError::NoType) => response::no_type(&self.key),
             Err(error) => response::failed(error),

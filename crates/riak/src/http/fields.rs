@@ -32,6 +32,9 @@ pub(super) fn content(headers: &HeaderMap) -> Result<Content, Refusal> {
 
 pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>, Refusal> {
     let Some(header) = headers.get(name) else { return Ok(None) };
+    if headers.get_all(name).iter().any(|other| other != header) {
+        return Err(Refusal::Context(format!("{name} has several values")));
+    }
     let bytes =
         BASE64_STANDARD.decode(header.as_bytes()).map_err(|error| Refusal::Context(error.to_string()))?;
     cartwheel_wire::decode_context(&bytes).map(Some).map_err(|error| Refusal::Context(error.to_string()))

@@ -2,11 +2,10 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
-use http::StatusCode;
 
 use super::accept::AcceptHeader;
 use super::call::Head;
-use super::condition::{CachedCopy, FailedPrecondition, Preconditions};
+use super::condition::Preconditions;
 use super::link::PathForm;
 use super::object::{self, RenderedVersion};
 use super::refusal::Refusal;
@@ -24,7 +23,6 @@ pub struct Get {
     vtag: Option<String>,
     accept: AcceptHeader,
     encodings: AcceptHeader,
-    cached_copy: CachedCopy,
     preconditions: Preconditions,
     form: PathForm,
 }
@@ -38,7 +36,6 @@ impl Get {
             vtag: head.query.text("vtag").map(str::to_owned),
             accept: AcceptHeader::media_types(head.headers),
             encodings: AcceptHeader::encodings(head.headers),
-            cached_copy: CachedCopy::parse(head.headers),
             preconditions: Preconditions::for_read(head.headers),
             form: path.form,
         })
@@ -59,9 +56,6 @@ impl Get {
     fn render_found(&self, answer: &Answer) -> Result<Response, ContentError> {
         let siblings = &answer.siblings;
         if !siblings.is_found() {
-            if self.preconditions.check(None).is_some() {
-                return Ok(response::plain_page(StatusCode::PRECONDITION_FAILED));
-            }
             return Ok(response::not_found(answer));
         }
         match (&self.vtag, siblings.versions()) {
@@ -104,9 +98,6 @@ impl Get {
 
     /// Returns a response without the object if a precondition does not hold, or if the reader already has the object.
     fn without_object(&self, etag: &str, modified: SystemTime) -> Option<Response> {
-        if self.preconditions.check(Some((etag, modified))) == Some(FailedPrecondition::Failed) {
-            return Some(response::plain_page(StatusCode::PRECONDITION_FAILED));
-        }
-        self.cached_copy.is_current(etag, modified).then(|| object::not_modified(etag))
+        self.preconditions.refusal_of_object(etag, modified)
     }
 }

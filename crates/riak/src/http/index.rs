@@ -11,6 +11,7 @@ use super::call::Head;
 use super::query::Query;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
+use crate::TermFilter;
 use crate::index::{self, IndexRequest, Kind, QueryError, TermSelector};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +22,7 @@ pub struct Index {
     pub is_streamed: bool,
     pub is_head: bool,
     pub listing: Listing,
-    /// The pattern that terms must match. Riak uses the PCRE syntax; Cartwheel does not support look-around and
-    /// back references.
-    pub term_regex: Option<String>,
+    term_regex: Option<Vec<u8>>,
 }
 
 impl Index {
@@ -39,7 +38,7 @@ impl Index {
         };
         let to_refusal = |error: QueryError| Refusal::IndexQuery(error.to_string());
         let index_request = IndexRequest::new(bucket.clone(), field, &selector).map_err(to_refusal)?;
-        let term_regex = head.query.text("term_regex").map(str::to_owned);
+        let term_regex = head.query.bytes("term_regex");
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             return Err(Refusal::TermRegex(
                 "Can not use term regular expressions on integer queries".to_owned(),
@@ -61,9 +60,9 @@ impl Index {
         Ok(Self { bucket, index_request, returns_terms, is_streamed, is_head, listing, term_regex })
     }
 
-    pub fn bad_regex(&self, why: &str) -> Refusal {
-        let text = self.term_regex.as_deref().unwrap_or_default();
-        Refusal::TermRegex(format!("Invalid term regular expression {text:?} : {why}"))
+    pub fn term_filter(&self) -> Result<Option<TermFilter>, Refusal> {
+        let compile = |pattern| TermFilter::new(pattern, &self.listing.query).map_err(Refusal::TermRegex);
+        self.term_regex.as_deref().map(compile).transpose()
     }
 
     /// Returns the continuation for the next page, if a page of `entries` entries is full.
@@ -211,6 +210,13 @@ mod tests {
             let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}")).expect("understood");
             assert_eq!(next.listing.after.as_ref(), Some(&last), "{text}");
         }
+    }
+
+    #[test]
+    fn a_pattern_keeps_its_bytes() {
+        let index =
+            index("/buckets/b/index/f_bin/a/z?x&term%5Fregex=M%FC+%2B=&term_regex=b").expect("understood");
+        assert_eq!(index.term_regex.as_deref(), Some(&b"M\xfc +="[..]));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cartwheel_core::{Quorum, ReadOptions, WriteOptions};
+use percent_encoding::percent_decode_str;
 
 use super::call::Defaults;
 use super::refusal::Refusal;
@@ -10,18 +11,35 @@ use crate::quorum;
 
 /// If a parameter occurs twice, the first one counts.
 pub(super) struct Query<'a> {
-    parameters: Vec<(String, String)>,
+    parameters: Vec<Parameter>,
     pub defaults: &'a Defaults,
+}
+
+struct Parameter {
+    name: String,
+    bytes: Vec<u8>,
+    /// Bytes that are not UTF-8 are replaced here.
+    text: String,
 }
 
 impl<'a> Query<'a> {
     pub fn parse(query: Option<&str>, defaults: &'a Defaults) -> Self {
-        let pairs = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
-        Self { parameters: pairs.into_owned().collect(), defaults }
+        let decode = |text: &str| percent_decode_str(&text.replace('+', " ")).collect::<Vec<u8>>();
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let parameters = query.unwrap_or_default().split_terminator('&').map(|pair| {
+            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+            let bytes = decode(value);
+            Parameter { name: text(&decode(name)), text: text(&bytes), bytes }
+        });
+        Self { parameters: parameters.collect(), defaults }
     }
 
     pub fn text(&self, name: &str) -> Option<&str> {
-        self.parameters.iter().find(|(have, _)| have == name).map(|(_, value)| value.as_str())
+        self.parameters.iter().find(|it| it.name == name).map(|it| it.text.as_str())
+    }
+
+    pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
+        self.parameters.iter().find(|it| it.name == name).map(|it| it.bytes.clone())
     }
 
     pub fn read_options(&self) -> Result<ReadOptions, Refusal> {

@@ -54,6 +54,9 @@ pub enum Refusal {
     Unsupported { name: &'static str, value: String },
     #[error("requests with the condition {header} are not supported yet\n")]
     Condition { header: &'static str },
+    /// The status is 412, or 304 for a read.
+    #[error("a precondition does not hold")]
+    Precondition(StatusCode),
     #[error("Missing Content-Type request header")]
     NoContentType,
     #[error("\"{0}\" is not a valid media type for the Content-type header.\n")]
@@ -109,6 +112,7 @@ impl Refusal {
             Self::NoSuchPage | Self::MapReduce | Self::UnknownType(_) => StatusCode::NOT_FOUND,
             Self::UnknownMethod(_) | Self::Condition { .. } => StatusCode::NOT_IMPLEMENTED,
             Self::MethodNotAllowed { .. } => StatusCode::METHOD_NOT_ALLOWED,
+            Self::Precondition(status) => *status,
             Self::NotAcceptable => StatusCode::NOT_ACCEPTABLE,
             Self::TimedOut
             | Self::BodiesTooLarge { .. }

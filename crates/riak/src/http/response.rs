@@ -113,7 +113,8 @@ pub fn refused(refusal: &Refusal) -> Response {
         ),
         Refusal::MethodNotAllowed { allow } => with(plain_page(status), ALLOW, allow.as_bytes()),
         Refusal::Unauthenticated => with(plain_page(status), WWW_AUTHENTICATE, b"Basic realm=\"Riak\""),
-        Refusal::NotAcceptable | Refusal::NotJson => plain_page(status),
+        Refusal::Precondition(StatusCode::NOT_MODIFIED) => empty(status),
+        Refusal::NotAcceptable | Refusal::NotJson | Refusal::Precondition(_) => plain_page(status),
         Refusal::Property(_) => with_body(status, JSON, refusal.to_string().into()),
         _ => text(status, refusal.to_string()),
     }

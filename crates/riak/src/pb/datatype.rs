@@ -15,6 +15,7 @@ use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;
 
+use self::values::CounterTooLarge;
 use super::get::timeout;
 use super::message::{
     DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterUpdateReq,
@@ -81,14 +82,15 @@ impl DtFetch {
         ClientOp::Get(self.options)
     }
 
-    pub fn answer(&self, kind: Kind, answer: &Answer) -> DtFetchResp {
+    pub fn answer(&self, kind: Kind, answer: &Answer) -> Result<DtFetchResp, Refusal> {
         let value = MergedValue::of(&answer.siblings, kind).value;
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
-        DtFetchResp {
+        let value = value.map(|value| values::value(value.state())).transpose();
+        Ok(DtFetchResp {
             context: with_context.then(|| encode_context(&answer.context())),
             data_type: values::type_of(kind).into(),
-            value: value.map(|value| values::value(value.state())),
-        }
+            value: value.map_err(CounterTooLarge::of_read)?,
+        })
     }
 }
 
@@ -156,7 +158,7 @@ impl DtUpdate {
         Ok(ClientOp::Update { op, context: self.context.clone(), options: self.options.clone() })
     }
 
-    pub fn answer(&self, key: &Key, answer: &Answer) -> DtUpdateResp {
+    pub fn answer(&self, key: &Key, answer: &Answer) -> Result<DtUpdateResp, Refusal> {
         let kind = self.op.kind();
         let generated_key = self.key.is_none().then(|| Bytes::copy_from_slice(key.key()));
         let mut response = DtUpdateResp { key: generated_key, ..DtUpdateResp::default() };
@@ -165,10 +167,10 @@ impl DtUpdate {
                 response.context = Some(encode_context(&answer.context()));
             }
             if let Some(value) = MergedValue::of(&answer.siblings, kind).value {
-                values::into_update(value.state(), &mut response);
+                values::into_update(value.state(), &mut response).map_err(|error| error.of_change(key))?;
             }
         }
-        response
+        Ok(response)
     }
 }
 
@@ -221,9 +223,13 @@ impl LegacyCounter {
         }
     }
 
-    pub fn value(&self, answer: &Answer) -> Option<i64> {
-        let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value)?;
-        values::value(value.state()).counter_value
+    pub fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
+        let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value);
+        let Some(value) = value else { return Ok(None) };
+        values::value(value.state()).map(|value| value.counter_value).map_err(|error| match self.op {
+            ClientOp::Update { .. } => error.of_change(&self.key),
+            _ => error.of_read(),
+        })
     }
 }
 

@@ -9,6 +9,7 @@ use super::message::{IndexQueryType, RpbGetResp, RpbIndexObject, RpbIndexReq, Rp
 use super::names::bucket_of;
 use super::refusal::Refusal;
 use super::versions::{self, Extent};
+use crate::TermFilter;
 use crate::content::Pair;
 use crate::index::{self, IndexRequest, Kind, TermSelector};
 
@@ -20,7 +21,7 @@ pub struct Index {
     returns_terms: bool,
     pub is_streamed: bool,
     pub has_bodies: bool,
-    pub term_regex: Option<String>,
+    term_regex: Option<Bytes>,
 }
 
 impl Index {
@@ -35,7 +36,7 @@ impl Index {
         let invalid = |error: index::QueryError| Refusal::Other(format!("Invalid query: {error}"));
         let index_request =
             IndexRequest::new(bucket.clone(), &request.index, &term_selector(request)?).map_err(invalid)?;
-        let term_regex = request.term_regex.as_deref().filter(|text| !text.is_empty());
+        let term_regex = request.term_regex.clone().filter(|text| !text.is_empty());
         if term_regex.is_some() && index_request.kind == Some(Kind::Int) {
             let why = "Can not use term regular expression in integer query";
             return Err(Refusal::Other(why.to_owned()));
@@ -57,13 +58,13 @@ impl Index {
             listing,
             is_streamed: request.stream == Some(true),
             has_bodies: request.return_body == Some(true),
-            term_regex: term_regex.map(|text| String::from_utf8_lossy(text).into_owned()),
+            term_regex,
         })
     }
 
-    pub fn bad_regex(&self, why: &str) -> Refusal {
-        let text = self.term_regex.as_deref().unwrap_or_default();
-        Refusal::Other(format!("Invalid term regular expression {text:?} : {why}"))
+    pub fn term_filter(&self) -> Result<Option<TermFilter>, Refusal> {
+        let compile = |pattern| TermFilter::new(pattern, &self.listing.query).map_err(Refusal::Other);
+        self.term_regex.as_deref().map(compile).transpose()
     }
 
     /// Returns the continuation for the next page, if a page of `entries` entries is full.

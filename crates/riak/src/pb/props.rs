@@ -15,7 +15,16 @@ pub fn parse(message: &RpbBucketProps, n: u8) -> Result<Props, Refusal> {
 /// `effective` is `None` if the bucket type does not exist.
 pub fn render(owner: &Owner, effective: Option<&OwnerProps>) -> Result<RpbGetBucketResp, Refusal> {
     let effective = effective.ok_or_else(|| no_type(owner))?;
-    Ok(RpbGetBucketResp { props: props::to_message(&props::render(owner, effective)) })
+    let props = props::render(owner, effective);
+    for name in ["old_vclock", "young_vclock", "big_vclock", "small_vclock"] {
+        if let Some(number) = props.get(name).and_then(|value| value.as_number())
+            && number.as_u64().is_none_or(|number| number > u32::MAX.into())
+        {
+            let why = "which protocol buffers cannot carry; read the properties over HTTP";
+            return Err(Refusal::Other(format!("{name} is {number}, {why}")));
+        }
+    }
+    Ok(RpbGetBucketResp { props: props::to_message(&props) })
 }
 
 pub fn to_refusal(owner: &Owner, error: &PlanError) -> Refusal {

@@ -101,6 +101,9 @@ impl Refusal {
     }
 }
 
+/// The first words of an error that concerns only the response. The client must not repeat the change.
+pub const CHANGE_IS_DONE: &str = "the change was made";
+
 fn precommit(entry: &IndexEntryError) -> String {
     let why = match entry {
         IndexEntryError::Field(field) => format!("{{unknown_field_type,{}}}", binary(field)),

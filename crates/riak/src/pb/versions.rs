@@ -31,16 +31,17 @@ fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {
         Value::DataType(value) => crate::datatype::as_content(value),
         Value::Tombstone => Content::default(),
     };
-    // A `u32` of seconds overflows in the year 2106.
-    let seconds = u32::try_from(version.written_at.0 / 1_000_000).unwrap_or(u32::MAX);
+    // A `u32` of seconds overflows in the year 2106. A later time is left out, because an error would let one wrong
+    // clock make the value unreadable.
+    let seconds = u32::try_from(version.written_at.0 / 1_000_000).ok();
     Ok(Content {
         value: match extent {
             Extent::Whole => written.value,
             Extent::Head => Bytes::new(),
         },
         vtag: Some(vtag::of_version(version.dot).into()),
-        last_mod: Some(seconds),
-        last_mod_usecs: Some((version.written_at.0 % 1_000_000) as u32),
+        last_mod: seconds,
+        last_mod_usecs: seconds.map(|_| (version.written_at.0 % 1_000_000) as u32),
         deleted: (version.value == Value::Tombstone).then_some(true),
         ..written
     })

@@ -67,12 +67,22 @@ fn check_stored(name: &str, value: &Value) -> Result<(), PropertyError> {
         "big_vclock" | "small_vclock" | "old_vclock" if value.as_u64().is_none_or(|count| count == 0) => {
             error("not_integer")
         }
+        _ if is_rounded(value) => Err(PropertyError::ours(name, "a number beyond 64 bits would be rounded")),
         "rw" => quorum(name, value, 1).map(drop),
         "sync_on_write" if !["one", "all", "backend"].iter().any(|word| value == word) => {
             error("not_valid_sync_param")
         }
         "stat_tracked" | "dvv_enabled" => boolean(name, value).map(drop),
         _ => Ok(()),
+    }
+}
+
+/// The JSON parser turns an integer that is too large into a floating-point number.
+fn is_rounded(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(is_rounded),
+        Value::Object(fields) => fields.values().any(is_rounded),
+        _ => value.is_f64() && value.as_f64().is_some_and(|number| number.abs() >= i64::MAX as f64),
     }
 }
 

@@ -1,7 +1,9 @@
 //! Serves objects and data types over HTTP. An error is a response too.
 
 use bytes::Bytes;
+use cartwheel_core::ClientOp;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Context;
 
 use super::{Node, read_for_delete, update};
 use crate::http::{DataType, Delete, Get, Put, Refusal, Response, refused};
@@ -17,12 +19,21 @@ pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
 
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
-    if let Some(read) = put.read_op()
-        && let Some(response) = put.check_preconditions(id, &node.submit(id, &key, read, put.timeout).await)
-    {
-        return Ok(response);
+    let mut op = put.op(body);
+    if let Some(read) = put.read_op() {
+        let found = node.submit(id, &key, read, put.timeout).await;
+        if let Some(response) = put.check_preconditions(id, &found) {
+            return Ok(response);
+        }
+        // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
+        if let (Ok(found), ClientOp::Put { context, .. }) = (&found, &mut op)
+            && !found.siblings.is_found()
+            && *context == Context::default()
+        {
+            *context = found.context();
+        }
     }
-    Ok(put.render(&key, &node.submit(id, &key, put.op(body), put.timeout).await))
+    Ok(put.render(&key, &node.submit(id, &key, op, put.timeout).await))
 }
 
 pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<Response, Box<Response>> {
@@ -56,6 +67,11 @@ pub async fn data_type<B: AsRef<Bytes>>(
     };
     let body = if call.is_change() { Some(body.await.map_err(|refusal| boxed(&refusal))?) } else { None };
     let op = call.op(&admitted, body.as_ref().map_or(&Bytes::new(), AsRef::as_ref))?;
+    if let Some(read) = call.read_op()
+        && let Some(response) = call.check_preconditions(id, &node.submit(id, &key, read, call.timeout).await)
+    {
+        return Ok(response);
+    }
     let result = update(node, id, &key, op, call.timeout, call.shows_value()).await;
     Ok(call.render(&admitted, &key, &result))
 }

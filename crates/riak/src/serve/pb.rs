@@ -47,7 +47,7 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
 pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
     let fetch = DtFetch::new(request, node.defaults())?;
     let kind = kind_of(&fetch.bucket, effective_props(node, &fetch.bucket).await?.as_ref())?;
-    Ok(fetch.answer(kind, &node.submit(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await?))
+    fetch.answer(kind, &node.submit(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await?)
 }
 
 pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
@@ -62,7 +62,7 @@ pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateRe
     let effective_props = effective_props.ok_or(Refusal::NoDataType)?;
     let key = update.key(id)?;
     let op = update.op(kind, &effective_props)?;
-    Ok(update.answer(&key, &super::update(node, id, &key, op, update.timeout, update.returns_value).await?))
+    update.answer(&key, &super::update(node, id, &key, op, update.timeout, update.returns_value).await?)
 }
 
 pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result<RpbCounterGetResp, Refusal> {
@@ -70,7 +70,7 @@ pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result
     let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
     let answer = node.submit(node.new_request_id(), &counter.key, op, None).await?;
-    Ok(RpbCounterGetResp { value: counter.value(&answer) })
+    Ok(RpbCounterGetResp { value: counter.value(&answer)? })
 }
 
 pub async fn update_counter(
@@ -82,7 +82,7 @@ pub async fn update_counter(
     let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
     let answer = super::update(node, id, &counter.key, op, None, counter.returns_value).await?;
-    Ok(RpbCounterUpdateResp { value: counter.value(&answer) })
+    Ok(RpbCounterUpdateResp { value: counter.value(&answer)? })
 }
 
 /// Returns `None` if the bucket type does not exist.

@@ -1,8 +1,27 @@
 use bytes::Bytes;
+use cartwheel_core::Key;
 use cartwheel_core::datatype::{Counter, Field, FieldKind, FieldValue, Kind, Map, Set, State};
 
 use crate::estimate::estimate;
 use crate::pb::message::{DtType, DtUpdateResp, DtValue, MapEntry, MapField, MapFieldType};
+use crate::pb::refusal::{CHANGE_IS_DONE, Refusal};
+
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "a counter has the value {0}, which does not fit into the 64 bits of protocol buffers; read it over HTTP"
+)]
+pub(super) struct CounterTooLarge(i128);
+
+impl CounterTooLarge {
+    pub fn of_read(self) -> Refusal {
+        Refusal::Other(format!("{self}; nothing was done"))
+    }
+
+    /// The text names the key, because the node may have generated it.
+    pub fn of_change(self, key: &Key) -> Refusal {
+        Refusal::Other(format!("{CHANGE_IS_DONE} to the key {}, but {self}", key.key().escape_ascii()))
+    }
+}
 
 pub(super) fn type_of(kind: Kind) -> DtType {
     match kind {
@@ -14,42 +33,43 @@ pub(super) fn type_of(kind: Kind) -> DtType {
     }
 }
 
-pub(super) fn value(state: &State) -> DtValue {
+pub(super) fn value(state: &State) -> Result<DtValue, CounterTooLarge> {
     let mut value = DtValue::default();
     match state {
-        State::Counter(counter) => value.counter_value = Some(count(counter)),
+        State::Counter(counter) => value.counter_value = Some(count(counter)?),
         State::Set(set) => value.set_value = elements(set),
-        State::Map(map) => value.map_value = entries(map),
+        State::Map(map) => value.map_value = entries(map)?,
         State::Hll(hll) => value.hll_value = Some(estimate(hll)),
         State::GSet(set) => value.gset_value = set.iter().cloned().collect(),
     }
-    value
+    Ok(value)
 }
 
 /// Sets the value in the response to a change, which has its own fields for it.
-pub(super) fn into_update(state: &State, response: &mut DtUpdateResp) {
-    let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(state);
+pub(super) fn into_update(state: &State, response: &mut DtUpdateResp) -> Result<(), CounterTooLarge> {
+    let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(state)?;
     response.counter_value = counter_value;
     response.set_value = set_value;
     response.map_value = map_value;
     response.hll_value = hll_value;
     response.gset_value = gset_value;
+    Ok(())
 }
 
-/// Converts the value of a counter. A value that does not fit in the message is replaced by the nearest one that does.
-fn count(counter: &Counter) -> i64 {
-    i64::try_from(counter.value().clamp(i64::MIN.into(), i64::MAX.into())).unwrap_or_default()
+fn count(counter: &Counter) -> Result<i64, CounterTooLarge> {
+    let value = counter.value();
+    i64::try_from(value).map_err(|_| CounterTooLarge(value))
 }
 
 fn elements(set: &Set) -> Vec<Bytes> {
     set.elements().cloned().collect()
 }
 
-fn entries(map: &Map) -> Vec<MapEntry> {
+fn entries(map: &Map) -> Result<Vec<MapEntry>, CounterTooLarge> {
     map.0.iter().map(|(field, entry)| self::entry(field, &entry.value)).collect()
 }
 
-fn entry(Field { name, kind }: &Field, value: &FieldValue) -> MapEntry {
+fn entry(Field { name, kind }: &Field, value: &FieldValue) -> Result<MapEntry, CounterTooLarge> {
     let field_type = match kind {
         FieldKind::Counter => MapFieldType::Counter,
         FieldKind::Set => MapFieldType::Set,
@@ -62,13 +82,13 @@ fn entry(Field { name, kind }: &Field, value: &FieldValue) -> MapEntry {
         ..MapEntry::default()
     };
     match value {
-        FieldValue::Counter(counter) => entry.counter_value = Some(count(counter)),
+        FieldValue::Counter(counter) => entry.counter_value = Some(count(counter)?),
         FieldValue::Set(set) => entry.set_value = elements(set),
         FieldValue::Register(register) => {
             entry.register_value = Some(register.value().cloned().unwrap_or_default());
         }
         FieldValue::Flag(flag) => entry.flag_value = Some(flag.is_on()),
-        FieldValue::Map(map) => entry.map_value = entries(map),
+        FieldValue::Map(map) => entry.map_value = entries(map)?,
     }
-    entry
+    Ok(entry)
 }

@@ -1,0 +1,126 @@
+//! Checks a new certificate before it is written.
+//!
+//! Nodes verify with rustls, which trusts an authority whatever its certificate says. Clients with OpenSSL also check its
+//! dates and its purposes, so this module does both.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use rustls::RootCertStore;
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::crypto::ring::default_provider;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
+
+pub struct Verifier {
+    pub authority: CertificateDer<'static>,
+    /// The time at which the authority expires, or one above it in the same file.
+    pub expires: SystemTime,
+    certifies_servers: bool,
+    certifies_clients: bool,
+}
+
+impl Verifier {
+    /// `pem` can have several authorities. The one with `public_key` signs.
+    pub fn new(pem: &str, public_key: &[u8]) -> Result<Self, String> {
+        let encoded: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+        let encoded = encoded.map_err(|error| format!("contains no CA certificate: {error}"))?;
+        let all = encoded.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+        let own = (0..all.len())
+            .filter(|at| all[*at].public_key().subject_public_key.data == public_key)
+            .max_by_key(|at| rank(&all[*at]))
+            .ok_or("contains no certificate for the key in ca.key")?;
+        let chain = std::iter::successors(Some(&all[own]), |below| {
+            let issuers =
+                all.iter().filter(|it| it.subject() == below.issuer() && below.subject() != below.issuer());
+            issuers.max_by_key(|it| rank(it))
+        });
+        let (authority, expires) = (encoded[own].clone(), time(all[own].validity().not_after));
+        let mut verifier = Self { authority, expires, certifies_servers: true, certifies_clients: true };
+        for certificate in chain.take(all.len()) {
+            check_authority(certificate)
+                .map_err(|why| format!("the authority \"{}\" {why}", certificate.subject()))?;
+            verifier.expires = verifier.expires.min(time(certificate.validity().not_after));
+            if let Ok(Some(purposes)) = certificate.extended_key_usage() {
+                verifier.certifies_servers &= purposes.value.server_auth;
+                verifier.certifies_clients &= purposes.value.client_auth;
+            }
+        }
+        Ok(verifier)
+    }
+
+    /// `hosts` is `None` for the certificate of a client.
+    pub fn verify(
+        &self,
+        certificate: &CertificateDer<'_>,
+        name: &str,
+        hosts: Option<&[String]>,
+    ) -> Result<(), String> {
+        if !self.certifies_clients {
+            return Err("the authority may not certify TLS clients".to_owned());
+        }
+        if hosts.is_some() && !self.certifies_servers {
+            return Err("the authority may not certify TLS servers".to_owned());
+        }
+        let parsed = parse(certificate)?;
+        if parsed.subject().to_string().eq_ignore_ascii_case(&parsed.issuer().to_string()) {
+            return Err("it has the same name as its authority".to_owned());
+        }
+        self.verify_with_rustls(certificate, name, hosts).map_err(|error| error.to_string())
+    }
+
+    fn verify_with_rustls(
+        &self,
+        certificate: &CertificateDer<'_>,
+        name: &str,
+        hosts: Option<&[String]>,
+    ) -> Result<(), Box<dyn std::error::Error>> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.authority.clone())?;
+        let (roots, provider, now) = (Arc::new(roots), Arc::new(default_provider()), UnixTime::now());
+        let server = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build()?;
+        server.verify_client_cert(certificate, &[], now)?;
+        let Some(hosts) = hosts else { return Ok(()) };
+        let client = WebPkiServerVerifier::builder_with_provider(roots, provider).build()?;
+        for host in hosts.iter().map(String::as_str).chain([name]) {
+            client.verify_server_cert(certificate, &[], &ServerName::try_from(host)?, &[], now)?;
+        }
+        Ok(())
+    }
+}
+
+fn parse<'a>(certificate: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, String> {
+    let parsed = X509Certificate::from_der(certificate).map(|(_, parsed)| parsed);
+    parsed.map_err(|error| format!("contains no readable certificate: {error}"))
+}
+
+/// Of an authority that was renewed, the best certificate is the valid one that lasts longest.
+fn rank(certificate: &X509Certificate<'_>) -> (bool, ASN1Time) {
+    (certificate.validity().is_valid(), certificate.validity().not_after)
+}
+
+fn time(at: ASN1Time) -> SystemTime {
+    at.to_datetime().into()
+}
+
+fn check_authority(certificate: &X509Certificate<'_>) -> Result<(), String> {
+    let (validity, now) = (certificate.validity(), ASN1Time::now());
+    let may_sign = certificate.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
+    // A certificate of version 1 has no extensions that could make it an authority, and OpenSSL accepts it as a root.
+    let is_old_root = certificate.version().0 == 0 && certificate.subject() == certificate.issuer();
+    if !(may_sign && (certificate.is_ca() || is_old_root)) {
+        Err("may not sign certificates".to_owned())
+    } else if validity.not_after < now {
+        Err(format!(
+            "has expired on {}; create a new one with `cartwheel cert authority`",
+            validity.not_after
+        ))
+    } else if validity.not_before > now {
+        Err(format!("is not valid yet, but from {}; check the clock", validity.not_before))
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,314 @@
+//! Translates a pattern of PCRE, which Riak uses, for the `regex` crate, which matches in linear time.
+//!
+//! The two read many patterns differently without an error: `\<`, `\v`, `[a&&b]`, `a*+`, `$`, and each byte above 127. So no
+//! text is passed through. The translation names each byte by its number, and whatever is not known here is refused. Only
+//! whether a term matches is preserved, not where.
+
+use std::fmt::Write as _;
+
+type Parsed<T> = Result<T, &'static str>;
+
+const DEPTH_MAX: usize = 50;
+/// This is the limit of PCRE.
+const REPEATS_MAX: u32 = 65_535;
+/// `$` also matches before a final line feed. The translation consumes that byte, so nothing may have to match behind it.
+const END: &str = r"(?:\n?\z)";
+const BEHIND_END: &str = r"`$` and `\Z` are supported only at the end of the pattern; `\z` works anywhere";
+
+pub(super) fn translate(pattern: &[u8]) -> Parsed<String> {
+    if pattern.contains(&0) {
+        return Err(r"a zero byte must be written as \x00");
+    }
+    let mut parser = Parser { rest: pattern, flags: Flags::default(), is_quoting: false };
+    let text = parser.alternatives(0)?;
+    if parser.rest.is_empty() { Ok(text) } else { Err("a `)` has no `(`") }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    ignores_case: bool,
+    is_dot_all: bool,
+}
+
+struct Parser<'a> {
+    rest: &'a [u8],
+    flags: Flags,
+    /// The parser is between `\Q` and `\E`.
+    is_quoting: bool,
+}
+
+impl Parser<'_> {
+    fn eat(&mut self, prefix: &str) -> bool {
+        self.rest.strip_prefix(prefix.as_bytes()).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn byte(&mut self) -> Parsed<u8> {
+        self.rest.split_off_first().copied().ok_or("it ends too early")
+    }
+
+    fn number(&mut self, radix: u32, digits_max: usize) -> Option<u32> {
+        let digits = self.rest.iter().take(digits_max).map_while(|byte| char::from(*byte).to_digit(radix));
+        let (count, number) = digits.fold((0, 0_u32), |(count, number), digit| {
+            (count + 1, number.saturating_mul(radix).saturating_add(digit))
+        });
+        self.rest = &self.rest[count..];
+        (count > 0).then_some(number)
+    }
+
+    /// Parses up to the end of the pattern or of the group.
+    fn alternatives(&mut self, depth: usize) -> Parsed<String> {
+        let (mut text, mut has_ended) = (String::new(), false);
+        while self.rest.first().is_some_and(|next| self.is_quoting || *next != b')') {
+            if self.is_quoting && self.eat(r"\E") {
+                self.is_quoting = false;
+            } else if !self.is_quoting && self.eat(r"\Q") {
+                self.is_quoting = true;
+            } else if !self.is_quoting && self.eat("|") {
+                text.push('|');
+                has_ended = false;
+            } else {
+                let item = self.repeated(depth)?;
+                if has_ended && item != END {
+                    return Err(BEHIND_END);
+                }
+                has_ended |= item.contains(END);
+                text += &item;
+            }
+        }
+        Ok(text)
+    }
+
+    fn repeated(&mut self, depth: usize) -> Parsed<String> {
+        let anchors = [
+            ("^", r"\A"),
+            (r"\A", r"\A"),
+            ("$", END),
+            (r"\Z", END),
+            (r"\z", r"\z"),
+            (r"\b", r"\b"),
+            (r"\B", r"\B"),
+        ];
+        if !self.is_quoting
+            && let Some((_, anchor)) = anchors.iter().find(|(name, _)| self.eat(name))
+        {
+            return Ok((*anchor).to_owned());
+        }
+        let item =
+            if !self.is_quoting && self.eat("(") { self.group(depth)? } else { self.one_byte()?.text() };
+        self.is_quoting = self.is_quoting && !self.eat(r"\E");
+        if self.is_quoting || item.is_empty() {
+            return Ok(item);
+        }
+        let Some((min, max)) = self.quantifier()? else { return Ok(item) };
+        if self.eat("+") {
+            return Err("possessive quantifiers are not supported");
+        }
+        // A lazy quantifier matches the same terms.
+        self.eat("?");
+        if min > 1 && item.contains(END) {
+            return Err(BEHIND_END);
+        }
+        Ok(format!("{item}{{{min},{}}}", max.map(|max| max.to_string()).unwrap_or_default()))
+    }
+
+    fn quantifier(&mut self) -> Parsed<Option<(u32, Option<u32>)>> {
+        let signs = [("*", (0, None)), ("+", (1, None)), ("?", (0, Some(1)))];
+        if let Some((_, bounds)) = signs.into_iter().find(|(sign, _)| self.eat(sign)) {
+            return Ok(Some(bounds));
+        }
+        // Other braces stand for themselves.
+        let inner = self.rest.iter().skip(1).take_while(|byte| b"0123456789, \t".contains(byte)).count();
+        if inner == 0 || self.rest.get(inner + 1) != Some(&b'}') || !self.eat("{") {
+            return Ok(None);
+        }
+        let invalid = "a count must be {N}, {N,} or {N,M}, with N <= M <= 65535";
+        let min = self.number(10, inner).ok_or(invalid)?;
+        let max = if self.eat(",") { self.number(10, inner) } else { Some(min) };
+        let is_valid = self.eat("}") && (min..=REPEATS_MAX).contains(&max.unwrap_or(min));
+        if is_valid { Ok(Some((min, max))) } else { Err(invalid) }
+    }
+
+    /// Parses what follows a `(`. The result is empty if it only sets flags, which hold until the enclosing group ends.
+    fn group(&mut self, depth: usize) -> Parsed<String> {
+        if depth == DEPTH_MAX {
+            return Err("groups are nested too deeply");
+        }
+        let outer = self.flags;
+        if self.eat("?<") || self.eat("?P<") {
+            let name = self.rest.iter().take_while(|byte| is_word(byte)).count();
+            let name = self.rest.split_off(..name).unwrap_or_default();
+            if name.first().is_none_or(u8::is_ascii_digit) || !self.eat(">") {
+                return Err("the name of a group is invalid, or it is a look-behind, which is not supported");
+            }
+        } else if self.eat("?") {
+            let mut is_on = true;
+            loop {
+                match self.byte()? {
+                    b'i' => self.flags.ignores_case = is_on,
+                    b's' => self.flags.is_dot_all = is_on,
+                    b'U' => {}
+                    b'-' if is_on => is_on = false,
+                    b':' => break,
+                    b')' => return Ok(String::new()),
+                    _ => return Err("`(?` supports only `:`, names, and the flags i, s and U"),
+                }
+            }
+        }
+        let inner = self.alternatives(depth + 1)?;
+        self.flags = outer;
+        if self.eat(")") { Ok(format!("(?:{inner})")) } else { Err("a `(` has no `)`") }
+    }
+
+    fn one_byte(&mut self) -> Parsed<ByteSet> {
+        if !self.is_quoting && self.quantifier()?.is_some() {
+            return Err("a quantifier has nothing to repeat");
+        }
+        let set = match self.byte()? {
+            byte if self.is_quoting => ByteSet::from(byte),
+            b'.' => ByteSet::of(|byte| self.flags.is_dot_all || *byte != b'\n'),
+            b'[' => return self.class(),
+            b'\\' => self.escape()?,
+            byte => ByteSet::from(byte),
+        };
+        Ok(self.with_other_case(&set))
+    }
+
+    fn with_other_case(&self, set: &ByteSet) -> ByteSet {
+        let has_either = |byte: &u8| set.has(byte.to_ascii_lowercase()) || set.has(byte.to_ascii_uppercase());
+        ByteSet::of(|byte| if self.flags.ignores_case { has_either(byte) } else { set.has(*byte) })
+    }
+
+    /// Parses what follows a `[`.
+    fn class(&mut self) -> Parsed<ByteSet> {
+        if self.is_at_posix_class() {
+            return Err("a class such as [:alpha:] must be inside of brackets");
+        }
+        let is_negated = self.eat("^");
+        let mut set = ByteSet::of(|_| false);
+        // A `]` stands for itself if it comes first.
+        loop {
+            let mut member = self.member()?;
+            if !self.rest.starts_with(b"-]") && self.eat("-") {
+                let ends = member.only().zip(self.member()?.only()).filter(|(from, to)| from <= to);
+                let (from, to) = ends.ok_or("a range must lead from one byte to a higher one")?;
+                member = ByteSet::of(|byte| (from..=to).contains(byte));
+            }
+            set = ByteSet::of(|byte| set.has(*byte) || member.has(*byte));
+            if self.eat("]") {
+                return Ok(self.with_other_case(&set).negated_if(is_negated));
+            }
+        }
+    }
+
+    fn member(&mut self) -> Parsed<ByteSet> {
+        match self.byte()? {
+            b'[' if self.is_at_posix_class() => self.posix_class(),
+            b'\\' => self.escape(),
+            byte => Ok(byte.into()),
+        }
+    }
+
+    /// Checks whether what follows a `[` has the form of `[:alpha:]`, `[.a.]` or `[=a=]`.
+    fn is_at_posix_class(&self) -> bool {
+        let [mark @ (b':' | b'.' | b'='), rest @ ..] = self.rest else { return false };
+        let end = rest.windows(2).find(|pair| pair[1] == b']' && pair[0] != b'\\');
+        rest.first() != Some(&b']') && end.is_some_and(|pair| pair[0] == *mark)
+    }
+
+    fn posix_class(&mut self) -> Parsed<ByteSet> {
+        let classes = [
+            ("alnum:]", u8::is_ascii_alphanumeric as fn(&u8) -> bool),
+            ("alpha:]", u8::is_ascii_alphabetic),
+            ("ascii:]", u8::is_ascii),
+            ("blank:]", |byte| b" \t".contains(byte)),
+            ("cntrl:]", u8::is_ascii_control),
+            ("digit:]", u8::is_ascii_digit),
+            ("graph:]", u8::is_ascii_graphic),
+            ("lower:]", u8::is_ascii_lowercase),
+            ("print:]", |byte| (b' '..=b'~').contains(byte)),
+            ("punct:]", u8::is_ascii_punctuation),
+            ("space:]", is_space),
+            ("upper:]", u8::is_ascii_uppercase),
+            ("word:]", is_word),
+            ("xdigit:]", u8::is_ascii_hexdigit),
+        ];
+        let (is_named, is_negated) = (self.eat(":"), self.eat("^"));
+        let class = classes.into_iter().find(|(name, _)| is_named && self.eat(name));
+        let (_, has) = class.ok_or("the POSIX class is unknown")?;
+        Ok(self.with_other_case(&ByteSet::of(has)).negated_if(is_negated))
+    }
+
+    /// Parses what follows a backslash, if it stands for one byte.
+    fn escape(&mut self) -> Parsed<ByteSet> {
+        let letter = self.byte()?;
+        let class = |has: fn(&u8) -> bool| Ok(ByteSet::of(has).negated_if(letter.is_ascii_uppercase()));
+        let number = match letter {
+            b'd' | b'D' => return class(u8::is_ascii_digit),
+            b'w' | b'W' => return class(is_word),
+            b's' | b'S' => return class(is_space),
+            b'h' | b'H' => return class(|byte| b"\t \xa0".contains(byte)),
+            b'v' | b'V' => return class(|byte| b"\n\x0b\x0c\r\x85".contains(byte)),
+            b'a' => Some(0x07),
+            b'b' => Some(0x08),
+            b't' => Some(0x09),
+            b'n' => Some(0x0a),
+            b'f' => Some(0x0c),
+            b'r' => Some(0x0d),
+            b'e' => Some(0x1b),
+            b'0' => self.number(8, 2).or(Some(0)),
+            b'x' if self.eat("{") => self.number(16, 8).filter(|_| self.eat("}")),
+            b'x' => self.number(16, 2),
+            b'1'..=b'9' => return Err("back references are not supported"),
+            _ if letter.is_ascii_alphabetic() => return Err("it has an escape that is not supported"),
+            _ => Some(letter.into()),
+        };
+        let byte = number.and_then(|number| u8::try_from(number).ok());
+        byte.map(ByteSet::from).ok_or(r"\x must name a byte, from \x00 to \xff")
+    }
+}
+
+fn is_word(byte: &u8) -> bool {
+    byte.is_ascii_alphanumeric() || *byte == b'_'
+}
+
+fn is_space(byte: &u8) -> bool {
+    b" \t\n\x0b\x0c\r".contains(byte)
+}
+
+struct ByteSet([bool; 256]);
+
+impl From<u8> for ByteSet {
+    fn from(only: u8) -> Self {
+        Self::of(|byte| *byte == only)
+    }
+}
+
+impl ByteSet {
+    fn of(has: impl Fn(&u8) -> bool) -> Self {
+        Self(std::array::from_fn(|byte| has(&(byte as u8))))
+    }
+
+    fn has(&self, byte: u8) -> bool {
+        self.0[usize::from(byte)]
+    }
+
+    fn negated_if(&self, is_negated: bool) -> Self {
+        Self(self.0.map(|has| has != is_negated))
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        (0..=u8::MAX).filter(|byte| self.has(*byte)).collect()
+    }
+
+    fn only(&self) -> Option<u8> {
+        <[u8; 1]>::try_from(self.bytes()).ok().map(|[byte]| byte)
+    }
+
+    fn text(&self) -> String {
+        let mut ranges = String::new();
+        for run in self.bytes().chunk_by(|byte, next| *byte == next - 1) {
+            _ = write!(ranges, r"\x{:02x}-\x{:02x}", run[0], run[run.len() - 1]);
+        }
+        if ranges.is_empty() { r"[^\x00-\xff]".to_owned() } else { format!("[{ranges}]") }
+    }
+}
