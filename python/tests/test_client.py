@@ -4,6 +4,7 @@ import os
 import socket
 import subprocess
 import threading
+import time
 from pathlib import Path
 
 import pytest
@@ -107,6 +108,15 @@ def small_pages(monkeypatch):
 @pytest.mark.parametrize("use", USES)
 def test_on_real_nodes(use, client):
     use(client)
+
+
+def test_a_value_expires_and_its_sibling_stays(client):
+    client.put("b", "expiring", "long", ttl=3600, w="all")
+    client.put("b", "expiring", "short", ttl=1, w="all")
+    while len((found := client.get("b", "expiring")).contents) > 1:
+        time.sleep(0.05)
+    assert found.value == b"long"
+    assert found.contents[0].expires is not None
 
 
 @pytest.mark.parametrize("use", USES)

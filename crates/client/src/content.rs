@@ -103,6 +103,11 @@ impl Content {
         Some(SystemTime::UNIX_EPOCH + seconds + micros)
     }
 
+    /// Returns the time at which the version expires, or `None` if it never does. A write of this content does not keep it.
+    pub fn expires(&self) -> Option<SystemTime> {
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_micros(self.0.expires_at?))
+    }
+
     /// A deleted version is a tombstone, which has no value. [`Object::values`](crate::Object::values) skips it.
     pub fn is_deleted(&self) -> bool {
         self.0.deleted == Some(true)
@@ -177,7 +182,14 @@ impl Content {
 
     /// Omits the fields that the server sets.
     pub(crate) fn to_request(&self) -> RpbContent {
-        RpbContent { vtag: None, last_mod: None, last_mod_usecs: None, deleted: None, ..self.0.clone() }
+        RpbContent {
+            vtag: None,
+            last_mod: None,
+            last_mod_usecs: None,
+            deleted: None,
+            expires_at: None,
+            ..self.0.clone()
+        }
     }
 }
 

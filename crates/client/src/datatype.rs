@@ -60,6 +60,7 @@ struct Options {
     dw: Option<u32>,
     pw: Option<u32>,
     timeout: Option<u32>,
+    ttl: Option<u32>,
 }
 
 macro_rules! constructors {
@@ -148,6 +149,9 @@ impl<K: Kind> DataType<K> {
         /// Sets the time limit for each request, including all attempts.
         #[must_use]
         timeout: timeout,
+        /// Sets the time after an update at which the whole value expires, rounded up to whole seconds. With zero it never does.
+        #[must_use]
+        ttl: seconds,
     }
 
     /// Reads the value. It returns `None` if the key does not exist.
@@ -215,6 +219,7 @@ impl<K: Kind> DataType<K> {
                 w: self.message.w,
                 dw: self.message.dw,
                 pw: self.message.pw,
+                ttl: self.message.ttl,
                 // Riak KV 3.2.3 crashes if it has to return the value of a set that only grows.
                 return_body: Some(K::SHOWN_BY_RIAK || remembers_ids),
                 timeout: self.message.timeout,

@@ -7,8 +7,13 @@ pub(crate) fn to_milliseconds(timeout: Duration) -> u32 {
     u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
 }
 
+/// Rounds up, because 0 would stand for ever. Times beyond the protocol's maximum of 136 years are cut to it.
+pub(crate) fn to_seconds(time: Duration) -> u32 {
+    u32::try_from(time.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
+}
+
 /// Defines a setter for each option of a request. The name of the option is also the name of its field in the message; the kind
-/// (`quorum`, `switch`, `count` or `timeout`) determines the parameter.
+/// (`quorum`, `switch`, `count`, `seconds` or `timeout`) determines the parameter.
 macro_rules! setters {
     ($($(#[$doc:meta])* $name:ident: $kind:tt),+ $(,)?) => {
         $(setters!(@ $(#[$doc])* $name $kind);)+
@@ -31,6 +36,13 @@ macro_rules! setters {
         $(#[$doc])*
         pub fn $name(mut self, count: u8) -> Self {
             self.message.$name = Some(count.into());
+            self
+        }
+    };
+    (@ $(#[$doc:meta])* $name:ident seconds) => {
+        $(#[$doc])*
+        pub fn $name(mut self, time: std::time::Duration) -> Self {
+            self.message.$name = Some($crate::options::to_seconds(time));
             self
         }
     };

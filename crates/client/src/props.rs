@@ -43,6 +43,8 @@ pub struct Props {
     pub write_once: Option<bool>,
     /// A number from 4 to 16; the default is 14. A higher one gives better estimates. It can only be reduced later.
     pub hll_precision: Option<u8>,
+    /// The seconds after which later writes expire, unless they set a time of their own. With 0, they never do.
+    pub ttl: Option<u32>,
 }
 
 impl Props {
@@ -64,6 +66,7 @@ impl Props {
             datatype: props.datatype.as_deref().map(|name| String::from_utf8_lossy(name).into_owned()),
             write_once: props.write_once,
             hll_precision: to_u8(props.hll_precision),
+            ttl: props.ttl,
         }
     }
 
@@ -84,6 +87,7 @@ impl Props {
             datatype: self.datatype.clone().map(Bytes::from),
             write_once: self.write_once,
             hll_precision: self.hll_precision.map(u32::from),
+            ttl: self.ttl,
             ..RpbBucketProps::default()
         }
     }

@@ -64,6 +64,9 @@ impl Put {
         node_confirms: count,
         /// Sets the time limit for the request, including all attempts.
         timeout: timeout,
+        /// Sets the time after which the value expires, rounded up to whole seconds. With zero it never does, whatever the
+        /// bucket says. Riak ignores this.
+        ttl: seconds,
     }
 
     /// Sets the context of the writer's last read. The write replaces only the versions that this context covers. Without a

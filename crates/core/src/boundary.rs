@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::fmt;
+use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use crate::coverage::{CoverageReply, CoverageRequest};
@@ -13,6 +14,7 @@ use crate::membership::{Bucket, Change, Contact, MemberStatus, MetadataValue, Pl
 use crate::message::Message;
 use crate::ring::{Partition, Phase, RingVersion};
 use crate::storage::{StorageCompletion, StorageRequest, Ticket};
+use crate::time::WallTime;
 use crate::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings, Value};
 
 /// The list of `(now, node, input)` is the trace of a node. Its replay gives the same outputs, bit for bit.
@@ -184,7 +186,7 @@ impl Default for ReadOptions {
 }
 
 /// The conditions under which a put succeeds. The names are Riak's.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WriteOptions {
     /// The number of replicas that must store the write.
     pub w: Quorum,
@@ -204,6 +206,17 @@ pub struct WriteOptions {
     /// then the put. If two clients send such puts at the same time, both gets can come before both puts, and then both
     /// clients write.
     pub condition: Option<Condition>,
+    /// The seconds after which the value expires, or 0 for never. `None`: the bucket's value applies. A delete ignores it.
+    pub ttl: Option<u32>,
+}
+
+/// Hashes `ttl` only if it is set, so that traces without expiry have the same digests in all releases.
+impl Hash for WriteOptions {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { w, pw, dw, node_confirms, sloppy, n, condition, ttl } = self;
+        (w, pw, dw, node_confirms, sloppy, n, condition).hash(state);
+        ttl.iter().for_each(|ttl| ttl.hash(state));
+    }
 }
 
 impl Default for WriteOptions {
@@ -216,6 +229,7 @@ impl Default for WriteOptions {
             sloppy: true,
             n: None,
             condition: None,
+            ttl: None,
         }
     }
 }
@@ -287,6 +301,14 @@ impl Answer {
         let siblings = state.visible(policy);
         let is_all = siblings.versions().len() == state.versions().len();
         Self { siblings, seen: if is_all { None } else { Some(state.context()) }, dot, by }
+    }
+
+    /// Returns the response at the time `now`, which has tombstones in place of the expired values.
+    pub(crate) fn expired(mut self, now: WallTime) -> Self {
+        if self.siblings.next_expiry().is_due(now) {
+            self.siblings = self.siblings.expired(now);
+        }
+        self
     }
 
     /// Returns the context for the client's next write.

@@ -87,6 +87,9 @@ pub struct Config {
     /// that. Safety does not depend on it, but members do not agree while a request for the key runs. `None`: tombstones
     /// are kept for ever.
     pub reap_after: Option<Duration>,
+    /// The interval at which this node looks for expired values, and frees their space. `None`: they stay on the disk, but reads
+    /// still do not return them.
+    pub expiry_interval: Option<Duration>,
     /// The target for the 99th percentile of the time that foreground requests wait for a replica. The node throttles
     /// background work when the percentile exceeds the target. It must be longer than a network round trip. `None`:
     /// background work is never throttled.
@@ -151,6 +154,7 @@ impl Config {
             handoff_interval: Duration::from_secs(1),
             handoff_batch_max: 64,
             reap_after: Some(Duration::from_secs(10)),
+            expiry_interval: None,
             background_latency_target: Some(Duration::from_millis(50)),
             background_window: Duration::from_secs(60),
             background_rate_min: 100,
@@ -182,6 +186,7 @@ impl Config {
             datatype: None,
             hll_precision: HLL_PRECISION_DEFAULT,
             write_once: false,
+            ttl: 0,
         }
     }
 
@@ -208,6 +213,7 @@ impl Config {
             ("anti_entropy_interval", !self.anti_entropy_interval.is_zero()),
             ("gossip_interval", !self.gossip_interval.is_zero()),
             ("handoff_interval", !self.handoff_interval.is_zero()),
+            ("expiry_interval", self.expiry_interval.is_none_or(|span| !span.is_zero())),
             ("handoff_batch_max", self.handoff_batch_max > 0),
             ("background_latency_target", self.background_latency_target.is_none_or(|span| !span.is_zero())),
             ("background_window", !self.background_window.is_zero()),

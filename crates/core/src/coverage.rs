@@ -24,6 +24,7 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
+use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +35,7 @@ use crate::id::{CallId, OpId};
 use crate::membership::Bucket;
 use crate::order::compare_bytes;
 use crate::ring::Partition;
+use crate::time::WallTime;
 
 pub use one_value::OneValueBuckets;
 pub use reference::{Indexer, index_entries};
@@ -112,7 +114,7 @@ impl Entry {
 }
 
 /// A query for one page, which a node sends to its store.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scan {
     pub query: Query,
     /// The partitions whose keys are included, in order.
@@ -123,12 +125,22 @@ pub struct Scan {
     pub limit: u32,
     /// The node that asks its store sets this from the properties that it knows. It is not sent to other nodes.
     pub one_value: OneValueBuckets,
+    /// Values that have expired at this time do not count. The node that asks its store sets this too, from its own clock.
+    pub now: WallTime,
+}
+
+/// Leaves out `now`, so that traces have the same digests in all releases. A trace has the time of each input anyway.
+impl Hash for Scan {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Self { query, partitions, after, limit, one_value, now: _ } = self;
+        (query, partitions, after, limit, one_value).hash(state);
+    }
 }
 
 impl Scan {
     /// Returns a scan for which all versions of a key count.
     pub fn new(query: Query, partitions: Arc<[Partition]>, after: Option<Entry>, limit: u32) -> Self {
-        Self { query, partitions, after, limit, one_value: OneValueBuckets::NONE }
+        Self { query, partitions, after, limit, one_value: OneValueBuckets::NONE, now: WallTime(0) }
     }
 
     pub fn covers(&self, partition: Partition) -> bool {

@@ -372,6 +372,7 @@ impl Cx<'_> {
     }
 
     pub fn reply(&mut self, call: CallId, result: Result<Answer, ClientError>) {
+        let result = result.map(|answer| answer.expired(self.now.wall));
         self.out.push(Output::Reply(ClientReply { call, result }));
     }
 

@@ -32,6 +32,8 @@ pub(crate) enum Timer {
     Offer(OpId),
     /// The read policy lets a get ask further homes.
     Hedge(OpId),
+    /// The sweeper looks for expired values.
+    Expiry,
 }
 
 const FEW_MAX: usize = 16;

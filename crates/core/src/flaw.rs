@@ -148,6 +148,10 @@ flaws! {
         RemovalsForgotten = "removals-forgotten",
         /// A node treats any damage like an old copy, and puts all its data aside.
         DamageCostsEverything = "damage-costs-everything",
+        /// When a value expires, its node also deletes the siblings that expire later.
+        ExpiryTakesSiblings = "expiry-takes-siblings",
+        /// Listings find an expired value until its node has deleted it.
+        ListingsIgnoreExpiry = "listings-ignore-expiry",
     }
 }
 

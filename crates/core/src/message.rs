@@ -10,7 +10,7 @@ use crate::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::replica::WriteContent;
 use crate::ring::Partition;
 use crate::storage::StorageError;
-use crate::version::{Context, Digest, Dot, Siblings};
+use crate::version::{Context, Digest, Dot, Expiry, Siblings};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use bytes::Bytes;
@@ -126,6 +126,7 @@ pub enum ForwardMessage {
         value: WriteContent,
         needs: Needs,
         time_left: Duration,
+        expiry: Expiry,
     },
     /// The sender coordinates the put, and has no result yet.
     Accepted { op: OpId },
@@ -141,6 +142,7 @@ pub enum ForwardMessage {
         value: WriteContent,
         needs: Needs,
         time_left: Duration,
+        expiry: Expiry,
     },
     /// The sender executes the offered put when it gets `ticket` back, and not before.
     Ready { op: OpId, ticket: OpId },

@@ -21,7 +21,7 @@ use crate::membership::{
     BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, IgnoredSwimMessages,
     LastBoot, NotReadyReason,
 };
-use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder, Rescue};
+use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder, Rescue, Sweeper};
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
 
@@ -50,6 +50,7 @@ struct Machines {
     exchanges: Exchanges,
     handoff: Handoff,
     reaper: Reaper,
+    sweeper: Sweeper,
     rebuilder: RecordRebuilder,
     rescue: Rescue,
     gossip: Gossip,
@@ -87,6 +88,7 @@ impl Node {
             exchanges: Exchanges::default(),
             handoff: Handoff::default(),
             reaper: Reaper::default(),
+            sweeper: Sweeper::default(),
             rebuilder: RecordRebuilder::default(),
             rescue: Rescue::default(),
             gossip: Gossip::new(now.monotonic, last_boot),

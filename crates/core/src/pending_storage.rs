@@ -69,6 +69,10 @@ pub(crate) enum Waiter {
     Ignored,
     /// A listing, coordinated by this node or by a peer, scans this node's records.
     Coverage(LocalScan),
+    /// The sweeper reads a page of records with expired values.
+    ExpiryScan,
+    /// The sweeper replaces the expired values of a record.
+    Expiry,
 }
 
 /// The storage requests in flight. Tickets rise, and the store completes requests mostly in that order. Both queues

@@ -1,5 +1,6 @@
 //! Implements the records of a node, and the state machines that serve, deliver, repair and delete them.
 
+mod expire;
 #[cfg(test)]
 mod forwarded_write_laws;
 mod handoff;
@@ -16,6 +17,7 @@ mod serve;
 pub(crate) mod test_node;
 
 pub use crate::former_names::{AfterLastHint, Refused, Settled, Written};
+pub(crate) use expire::Sweeper;
 pub(crate) use handoff::Handoff;
 pub(crate) use hint_delivery::{HintDelivery, transfer_time};
 pub use hint_totals::HintTotal;

@@ -23,6 +23,7 @@ use crate::key::Key;
 use crate::membership::Cluster;
 use crate::replica::{Change, Update, UpdateError};
 use crate::ring::Partition;
+use crate::time::WallTime;
 use crate::version::{Digest, Siblings};
 
 /// A page of hints takes no further records once their values have this many bytes.
@@ -65,6 +66,8 @@ pub enum StorageOp {
     Occupied,
     /// The store reads a page of the stored keys, buckets or index entries. Keys that have only tombstones are left out.
     Scan { scan: Box<Scan> },
+    /// The store reads the first page of the records with a value that has expired at `now`, beginning with the earliest.
+    ScanExpired { now: WallTime, limit: u32 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -99,7 +102,7 @@ pub enum StorageCompletion {
     TreeHashes { ticket: Ticket, result: Result<Vec<TreeHash>, StorageError> },
     /// The result of [`StorageOp::LeafKeys`]: the keys, each with the digest of its versions.
     LeafKeys { ticket: Ticket, result: Result<Vec<(Key, Digest)>, StorageError> },
-    /// The result of [`StorageOp::ScanPartition`] and [`StorageOp::ScanTombstones`].
+    /// The result of [`StorageOp::ScanPartition`], [`StorageOp::ScanTombstones`] and [`StorageOp::ScanExpired`].
     Page { ticket: Ticket, result: Result<Page, StorageError> },
     /// The result of [`StorageOp::Names`]: one summary for each requested key, in order.
     Names { ticket: Ticket, result: Result<Vec<RecordSummary>, StorageError> },

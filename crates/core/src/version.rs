@@ -7,12 +7,14 @@
 
 mod context;
 mod dot;
+mod expiry;
 mod prune;
 mod siblings;
 mod vector;
 
 pub use context::Context;
 pub use dot::{Actor, Dot};
+pub use expiry::Expiry;
 pub(crate) use prune::{pruned, pruned_by_counter};
 pub use siblings::{Digest, Policy, SIBLINGS_MAX, Siblings, Value, Version};
 pub use vector::VersionVector;

@@ -18,7 +18,7 @@ use cartwheel_core::replica::{Record, Update, Write};
 use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::storage::{Page, StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::version::{Actor, Context, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 use cartwheel_core::{Boot, Config, Input, Key, Node, Outbox, Output};
 
 const PARTITIONS: u32 = 8;
@@ -40,6 +40,7 @@ fn next_record(before: Option<&Record>) -> Record {
             context,
             value,
             written_at: WallTime(0),
+            expiry: Expiry::NEVER,
         }),
         made: None,
         mint: Actor { node: NodeId(9), store: StoreId(9), boot: 1, sequence: 1 },
@@ -124,6 +125,7 @@ impl Peer {
             }
             StorageOp::Occupied => vec![StorageCompletion::Occupied { ticket, result: Ok(Vec::new()) }],
             StorageOp::Names { .. } => unreachable!("nothing was deleted"),
+            StorageOp::ScanExpired { .. } => unreachable!("nothing expires"),
             StorageOp::Scan { .. } => unreachable!("nobody lists anything"),
         }
     }

@@ -17,7 +17,7 @@ use cartwheel_core::membership::{
 };
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Key, Quorum};
 
 const FOUNDERS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -65,6 +65,7 @@ fn state(versions: u64) -> Siblings {
         request: RequestId(6),
         written_at: WallTime(7),
         value: Value::Tombstone,
+        expiry: Expiry::NEVER,
     };
     Siblings::from_versions((0..versions).map(version).collect())
 }

@@ -93,7 +93,8 @@ fn redact_update(update: &mut Update) {
         | Update::Redirect { .. }
         | Update::Confirm
         | Update::Drop { .. }
-        | Update::Settle { .. } => {}
+        | Update::Settle { .. }
+        | Update::Expire { .. } => {}
     }
 }
 

@@ -346,6 +346,7 @@ impl ConfigFile {
         ] {
             *setting = value.map_or(*setting, Duration::from_millis);
         }
+        core.expiry_interval = Some(Duration::from_secs(1));
         core.reap_after = core.reap_after.max(Some(core.request_timeout));
         for (value, setting) in [
             (self.reap_after_ms, &mut core.reap_after),

@@ -175,6 +175,7 @@ fn parse_versions(response: &Response<Bytes>) -> Result<(Answer, Vec<(WriteId, S
             request: RequestId(0),
             written_at: WallTime(0),
             value: if is_deleted { Value::Tombstone } else { Value::Data(version.value) },
+            expiry: Expiry::NEVER,
         });
     }
     let seen = match response.headers().get(VCLOCK) {
@@ -198,6 +199,7 @@ fn context(vclock: &[u8]) -> Result<Context, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use cartwheel_core::version::Expiry;
 
     #[test]
     fn each_part_of_a_response_is_a_version_or_a_tombstone() {

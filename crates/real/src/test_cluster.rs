@@ -36,6 +36,9 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
             format!("{nodes} with spares; allowed on real nodes: at most {NODES_MAX}"),
         );
     }
+    if scenario.expiry.is_some() {
+        return unplayable("expiry", "real runs do not support expiry; leave it out".to_owned());
+    }
     if scenario.listing.is_some() {
         return unplayable("listing", "real runs do not support listings; leave it out".to_owned());
     }

@@ -1,7 +1,7 @@
 //! Defines a client's value and its metadata. [`Value::Data`] contains the encoded [`Content`], so that both APIs (HTTP
 //! and protocol buffers) share one stored form.
 //!
-//! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs` and `deleted`) describe the
+//! The message is Riak's `RpbContent`. Some of its fields (`vtag`, `last_mod`, `last_mod_usecs`, `deleted` and `expires_at`) describe the
 //! version, not the written value. They are computed for each response and never stored.
 
 use bytes::Bytes;
@@ -37,6 +37,9 @@ pub struct Content {
     pub indexes: Vec<Pair>,
     #[prost(bool, optional, tag = "11")]
     pub deleted: Option<bool>,
+    /// The time at which the version expires, in microseconds since 1970. Riak does not have this field.
+    #[prost(uint64, optional, tag = "1001")]
+    pub expires_at: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]

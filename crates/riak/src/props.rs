@@ -23,6 +23,8 @@ use cartwheel_core::AdminOp;
 use cartwheel_core::membership::{Bucket, Props};
 use serde_json::{Value, json};
 
+pub(crate) const TTL_ALLOWED: &str = "a whole number of seconds from 0 (for ever) to 4294967295";
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
     Bucket(Bucket),

@@ -1,6 +1,7 @@
 //! Serves the requests for keys of both APIs, in the steps that each needs. The production node and the simulator of applications
 //! run the same functions, each on its own [`Node`].
 
+mod expired_siblings;
 pub mod http;
 mod merged_data_types;
 pub mod pb;
@@ -14,6 +15,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
+use self::expired_siblings::without_expired_siblings;
 use self::merged_data_types::with_merged_data_types;
 use self::repeated_writes::without_copies;
 use crate::http::Defaults;
@@ -49,9 +51,9 @@ pub struct Unavailable {
     pub message: String,
 }
 
-/// Hides the copies of a write that was done twice, and merges the versions of a data type.
+/// Hides the copies of a write that was done twice and expired siblings, and merges the versions of a data type.
 pub fn shown_to_client(answer: Answer, request: RequestId) -> Answer {
-    with_merged_data_types(without_copies(answer), request)
+    without_expired_siblings(with_merged_data_types(without_copies(answer), request))
 }
 
 /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes

@@ -4,6 +4,7 @@ mod application;
 mod checks;
 mod counter;
 mod expect;
+mod expiry;
 mod faults;
 mod first_ring;
 pub mod latency;
@@ -25,6 +26,7 @@ use serde::{Deserialize, Serialize};
 pub use application::AppVisit;
 pub use counter::Counter;
 pub use expect::ExpectSpec;
+pub use expiry::ExpirySpec;
 pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
 pub(crate) use first_ring::share;
 pub use latency::Latency;
@@ -95,6 +97,9 @@ pub struct Scenario {
     /// Without this section, no client lists keys or buckets while faults happen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub listing: Option<ListingSpec>,
+    /// Without this section, no value of the workload expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expiry: Option<ExpirySpec>,
     /// By default, no acknowledged write may be lost, and all replicas must converge.
     #[serde(default)]
     pub expect: ExpectSpec,

@@ -252,6 +252,7 @@ impl<'a> Simulator<'a> {
         for node in 0..self.scenario.cluster.nodes {
             self.start(node);
         }
+        self.request_bucket_ttls();
         if self.host.is_some() {
             self.tell_application(0, AppInput::Start);
         } else {

@@ -11,6 +11,7 @@
 //!
 //! There are only a few keyspaces, because each one has its own tree, memory and files.
 
+mod expiries;
 mod hint_totals;
 mod index;
 mod recent;
@@ -18,6 +19,7 @@ mod reindex;
 mod scan;
 mod tombstones;
 mod tree_builder;
+mod visibility;
 
 use std::collections::BTreeMap;
 use std::fs;

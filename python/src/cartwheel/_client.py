@@ -105,6 +105,7 @@ class Client:
         """Stores bytes, a string, a `Content`, or anything else as JSON. It returns the key, or a new one for `None`.
 
         The write replaces the values of the read whose `context` it has. All other values stay, as siblings.
+        With `ttl`, the value expires after that many whole seconds, or never if it is 0.
         """
         content = Content.of(value)
         if content_type or meta or indexes:
@@ -157,7 +158,13 @@ class Client:
             return self.get(bucket, key, bucket_type=bucket_type, r=1, notfound_ok=False)
 
     def update(
-        self, bucket: Name, key: Name, merge: Callable[[list[bytes]], T], *, bucket_type: Name | None = None
+        self,
+        bucket: Name,
+        key: Name,
+        merge: Callable[[list[bytes]], T],
+        *,
+        bucket_type: Name | None = None,
+        ttl: int | None = None,
     ) -> T:
         """Passes all values of a key to `merge`, replaces them by its result, and returns that.
 
@@ -167,16 +174,22 @@ class Client:
         """
         found = self.get(bucket, key, bucket_type=bucket_type)
         value = merge(found.values)
-        self.put(bucket, key, value, found.context, bucket_type=bucket_type)
+        self.put(bucket, key, value, found.context, bucket_type=bucket_type, ttl=ttl)
         return value
 
     def update_json(
-        self, bucket: Name, key: Name, merge: Callable[[list[Any]], T], *, bucket_type: Name | None = None
+        self,
+        bucket: Name,
+        key: Name,
+        merge: Callable[[list[Any]], T],
+        *,
+        bucket_type: Name | None = None,
+        ttl: int | None = None,
     ) -> T:
         """Works like `update`, for values in JSON."""
         found = self.get(bucket, key, bucket_type=bucket_type)
         value = merge(found.json_values)
-        self.put(bucket, key, Content.json(value), found.context, bucket_type=bucket_type)
+        self.put(bucket, key, Content.json(value), found.context, bucket_type=bucket_type, ttl=ttl)
         return value
 
     def counter(self, bucket: Name, key: Name, *, bucket_type: Name) -> Counter:

@@ -4,6 +4,8 @@ import json
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from typing import Any
 
 from ._errors import Siblings
@@ -29,6 +31,8 @@ class Content:
     content_type: str = "application/octet-stream"
     meta: Mapping[str, str] = field(default_factory=dict)
     indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=dict)
+    expires: datetime | None = field(default=None, compare=False)
+    """The time at which a value that was read expires. A write ignores it."""
 
     @classmethod
     def of(cls, value: Any) -> "Content":
@@ -129,4 +133,5 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
             else:
                 terms = text.split(", ")
                 indexes[name.removeprefix(_INDEX)] = [int(it) for it in terms] if name.endswith("_int") else terms
-    return Content(value, headers.get("content-type", Content.content_type), meta, indexes)
+    expires = parsedate_to_datetime(headers["x-cartwheel-expires"]) if "x-cartwheel-expires" in headers else None
+    return Content(value, headers.get("content-type", Content.content_type), meta, indexes, expires)

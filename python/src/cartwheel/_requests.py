@@ -13,7 +13,7 @@ Name = str | bytes
 Options = Mapping[str, Any]
 
 READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quorum", "n_val", "timeout"])
-WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout"])
+WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout", "ttl"])
 
 
 @lru_cache(maxsize=1024)
@@ -49,7 +49,7 @@ def query_of(options: Options, allowed: frozenset[str] | None = None) -> str:
         for name, value in options.items()
         if value is not None
     }
-    return "?" + urlencode(texts, quote_via=quote)
+    return "?" + urlencode(texts, quote_via=quote) if texts else ""
 
 
 def write(caller: Caller, request: Request, request_id: str | None, kind: Kind = "write") -> Response:

@@ -64,7 +64,7 @@ pub fn measures() -> Vec<Measure> {
     }));
     all.extend(Promise::ALL.map(promise_measure));
     all.push(Measure::new("trace_digest", Kind::Text, |report| report.trace_digest.as_str().into()));
-    all.extend([Promise::Merged, Promise::NoUndo].map(promise_measure));
+    all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(promise_measure));
     for guarantee in Guarantee::ALL {
         let name = to_snake_case(&guarantee);
         all.push(Measure::count(format!("{name}_cases"), move |report| {

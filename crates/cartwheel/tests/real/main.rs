@@ -12,6 +12,7 @@ mod data_types;
 mod degraded;
 mod deploy;
 mod dev;
+mod expiry;
 mod flight;
 mod formats;
 mod http;

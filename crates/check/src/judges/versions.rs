@@ -195,7 +195,8 @@ impl<'a> Lineage<'a> {
                 Outcome::Acked | Outcome::Unknown => !has_seen_shown,
                 Outcome::Refused => false,
             };
-            survives[at] |= write.change == Change::Delete && is_done;
+            let deletes = write.change == Change::Delete || court.observations.expired.contains(&write.id);
+            survives[at] |= deletes && is_done;
         }
         let successors = self.successors(|at| survives[at]);
         survives

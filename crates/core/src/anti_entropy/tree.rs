@@ -146,7 +146,7 @@ mod tests {
     use super::*;
     use crate::id::{NodeId, RequestId, StoreId};
     use crate::time::WallTime;
-    use crate::version::{Actor, Dot, Value, Version, VersionVector};
+    use crate::version::{Actor, Dot, Expiry, Value, Version, VersionVector};
     use alloc::collections::BTreeSet;
     use alloc::format;
     use quickcheck::quickcheck;
@@ -164,6 +164,7 @@ mod tests {
             request: RequestId(1),
             written_at: WallTime(0),
             value: Value::Tombstone,
+            expiry: Expiry::NEVER
         }])
     }
 

@@ -272,9 +272,18 @@ impl ForwardedPut {
         let (context, time_left) = (write.context.forwarded(write.written_at), expires_at.since(cx.time()));
         cx.event(Event::Forwarded { key: key.clone(), to });
         let message = if skips_handshake(cx) {
-            ForwardMessage::Request { op, request, key, context, value, needs, time_left }
+            ForwardMessage::Request {
+                op,
+                request,
+                key,
+                context,
+                value,
+                needs,
+                time_left,
+                expiry: write.expiry,
+            }
         } else {
-            ForwardMessage::Offer { op, request, key, context, value, needs, time_left }
+            ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry: write.expiry }
         };
         cx.send(to, Message::Forward(message));
     }

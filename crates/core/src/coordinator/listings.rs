@@ -409,6 +409,9 @@ impl LocalScan {
             scan.one_value =
                 OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
         }
+        if !cx.has(Flaw::ListingsIgnoreExpiry) {
+            scan.now = cx.now.wall;
+        }
         cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(self));
     }
 

@@ -17,7 +17,7 @@ impl RemotePuts {
     /// Records the requests that created the `siblings` of `key`, which another node has sent. At most `memory_max`
     /// requests are remembered.
     pub fn record(&mut self, key: &Key, siblings: &Siblings, memory_max: u32) {
-        for version in siblings.versions() {
+        for version in siblings.versions().iter().filter(|version| !version.has_expired()) {
             let identity = identity(version.request, Some(&version.value));
             match self.0.get_mut(identity, key) {
                 Some(dot) => *dot = version.dot,
@@ -39,14 +39,21 @@ mod tests {
     use super::*;
     use crate::id::{NodeId, StoreId};
     use crate::time::WallTime;
-    use crate::version::{Actor, Value, Version, VersionVector};
+    use crate::version::{Actor, Expiry, Value, Version, VersionVector};
     use alloc::vec;
 
     fn siblings(request: u128) -> Siblings {
         let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
         let dot = Dot { actor, counter: request as u64 };
         let (past, written_at, value) = (VersionVector::EMPTY, WallTime(0), Value::Tombstone);
-        Siblings::from_versions(vec![Version { dot, past, request: RequestId(request), written_at, value }])
+        Siblings::from_versions(vec![Version {
+            dot,
+            past,
+            request: RequestId(request),
+            written_at,
+            value,
+            expiry: Expiry::NEVER,
+        }])
     }
 
     #[test]

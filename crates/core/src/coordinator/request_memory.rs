@@ -126,7 +126,7 @@ mod tests {
     use crate::datatype::{DataType, Kind};
     use crate::id::{NodeId, StoreId};
     use crate::time::WallTime;
-    use crate::version::{Actor, Policy, Siblings, VersionVector};
+    use crate::version::{Actor, Expiry, Policy, Siblings, VersionVector};
     use alloc::sync::Arc;
     use alloc::vec;
 
@@ -148,7 +148,8 @@ mod tests {
 
     fn add_successful(memory: &mut RequestMemory, request: u128, value: Value, memory_max: u32) {
         let (past, written_at) = (VersionVector::EMPTY, WallTime(0));
-        let version = Version { dot: DOT, past, request: RequestId(request), written_at, value };
+        let version =
+            Version { dot: DOT, past, request: RequestId(request), written_at, value, expiry: Expiry::NEVER };
         let siblings = Siblings::from_versions(vec![version]);
         let answer = Answer::new(&siblings, Policy::KeepSiblings, Some(DOT), vec![NodeId(1)]);
         memory.record_start(RequestId(request), &key(), OpId(1));

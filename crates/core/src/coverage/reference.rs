@@ -25,7 +25,11 @@ impl Scan {
     ) -> EntryPage {
         let shown = |(key, siblings): (&'a Key, &Siblings)| {
             let is_one_value = self.one_value.contains(key.bucket());
-            let shown = siblings.visible(if is_one_value { Policy::OneValue } else { Policy::KeepSiblings });
+            let shown = siblings.expired(self.now).visible(if is_one_value {
+                Policy::OneValue
+            } else {
+                Policy::KeepSiblings
+            });
             shown.is_found().then_some((key, shown))
         };
         let included =

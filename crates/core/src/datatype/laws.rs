@@ -15,7 +15,7 @@ use super::{
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::replica::{Record, Update, Write, WriteContent};
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Dot, Policy, Value, VersionVector};
+use crate::version::{Actor, Context, Dot, Expiry, Policy, Value, VersionVector};
 
 const STORES: usize = 3;
 /// The number of different requests in the test for counters. It is small enough for counters to remember all of them.
@@ -50,7 +50,13 @@ impl World {
         let mint =
             Actor { node: NodeId(at as u64), store: StoreId(at as u64), boot: 1, sequence: self.minted };
         let update = Update::Coordinate {
-            write: Arc::new(Write { request, context, value, written_at: WallTime(0) }),
+            write: Arc::new(Write {
+                request,
+                context,
+                value,
+                written_at: WallTime(0),
+                expiry: Expiry::NEVER,
+            }),
             made: None,
             mint,
             continuous_since: 1,

@@ -37,6 +37,11 @@ impl MergedValue {
                 Value::DataType(value) if value.kind() == kind => result.merge(value),
                 Value::Tombstone => {
                     result.deleted.join(&version.past);
+                    // An expired data type had merged all earlier changes of its actor, and its own change goes with them.
+                    let Dot { actor, counter } = version.dot;
+                    if version.has_expired() && version.past.counter(actor) + 1 == counter {
+                        result.deleted.insert(version.dot);
+                    }
                     result.tombstones.push(version.dot);
                 }
                 Value::Data(_) => {

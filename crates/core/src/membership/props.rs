@@ -97,6 +97,9 @@ pub struct Props {
     /// This is true if each key of a bucket type is written only once. Any one of several concurrent versions is then
     /// as good as the others ([`Policy::OneValue`]). It cannot change after the type was created.
     pub write_once: Option<bool>,
+    /// The seconds after which a write expires, unless it has a time to live of its own. With 0, it never does. A change of this
+    /// property only concerns later writes.
+    pub ttl: Option<u32>,
     /// Properties that Cartwheel stores but does not interpret.
     pub others: UnknownProps,
 }
@@ -111,7 +114,8 @@ impl Hash for Props {
         let Self { n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, .. } = self;
         (n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum).hash(state);
         (self.allow_mult, self.last_write_wins).hash(state);
-        let Self { datatype, hll_precision, write_once, others, .. } = self;
+        let Self { datatype, hll_precision, write_once, .. } = self;
+        let others = self.encoded_others();
         if datatype.is_some() || hll_precision.is_some() || write_once.is_some() || !others.is_empty() {
             // If none of these properties is set, the next bucket follows here. It starts with the length of a list,
             // which is never as large as this marker.
@@ -172,6 +176,7 @@ impl Props {
             datatype: self.datatype.or(before.datatype),
             hll_precision: self.hll_precision.or(before.hll_precision),
             write_once: self.write_once.or(before.write_once),
+            ttl: self.ttl.or(before.ttl),
             others: self.others.over(&before.others),
         }
     }
@@ -261,11 +266,18 @@ impl Props {
         Ok(())
     }
 
+    /// Returns the uninterpreted properties as nodes send and store them. They include `ttl`, so that older releases keep it,
+    /// and compute the same digest.
+    pub fn encoded_others(&self) -> UnknownProps {
+        self.others.clone().with_ttl(self.ttl)
+    }
+
     pub fn check_others(&self) -> Result<(), PropsError> {
+        let others = self.encoded_others();
         let counts = [
-            ("properties", self.others.len(), OTHERS_MAX),
-            ("bytes of a property's name", self.others.longest_name(), OTHER_NAME_BYTES_MAX),
-            ("bytes of names and values", self.others.bytes(), OTHERS_BYTES_MAX),
+            ("properties", others.len(), OTHERS_MAX),
+            ("bytes of a property's name", others.longest_name(), OTHER_NAME_BYTES_MAX),
+            ("bytes of names and values", others.bytes(), OTHERS_BYTES_MAX),
         ];
         match counts.into_iter().find(|(_, got, limit)| got > limit) {
             Some((what, got, limit)) => Err(PropsError::Others { what, got, limit }),
@@ -292,6 +304,8 @@ pub struct EffectiveProps {
     pub datatype: Option<Datatype>,
     pub hll_precision: u8,
     pub write_once: bool,
+    /// The time to live of a write in seconds, or 0 for ever.
+    pub ttl: u32,
 }
 
 impl EffectiveProps {
@@ -311,6 +325,7 @@ impl EffectiveProps {
             datatype: props.datatype.or(self.datatype),
             hll_precision: props.hll_precision.unwrap_or(self.hll_precision),
             write_once: props.write_once.unwrap_or(self.write_once),
+            ttl: props.ttl.unwrap_or(self.ttl),
         }
     }
 

@@ -2,6 +2,7 @@
 //! application, which can read them back.
 
 use alloc::collections::BTreeMap;
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 /// The maximum number of uninterpreted properties for one bucket or bucket type.
@@ -12,6 +13,10 @@ pub const OTHER_NAME_BYTES_MAX: usize = 128;
 pub const OTHERS_BYTES_MAX: usize = 2_048;
 /// The maximum size of all names and values for all buckets and bucket types of a cluster, in bytes.
 pub const OTHERS_BYTES_OF_ALL_MAX: usize = 256 << 10;
+
+/// No client can set a property with this name, which is not UTF-8. So a `ttl` that an older release has only stored does not
+/// begin to delete values after an upgrade.
+const TTL_NAME: &[u8] = b"\xffttl";
 
 /// The properties by name. Each value is the JSON text that was set, which the core does not parse.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -40,6 +45,16 @@ impl UnknownProps {
 
     pub fn bytes(&self) -> usize {
         self.0.iter().map(|(name, value)| name.len() + value.len()).sum()
+    }
+
+    pub(super) fn with_ttl(mut self, ttl: Option<u32>) -> Self {
+        self.0.extend(ttl.map(|ttl| (TTL_NAME.to_vec(), ttl.to_string().into_bytes())));
+        self
+    }
+
+    /// Removes and returns the time to live that [`Props::encoded_others`](super::Props::encoded_others) has added.
+    pub fn take_ttl(&mut self) -> Option<u32> {
+        str::from_utf8(&self.0.remove(TTL_NAME)?).ok()?.parse().ok()
     }
 
     pub(super) fn longest_name(&self) -> usize {

@@ -25,10 +25,10 @@ use crate::message::{
 };
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::{Reaper, ReplicaServer, Write, WriteContent};
+use crate::replica::{Reaper, ReplicaServer, Sweeper, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::Instant;
-use crate::version::{Context, Policy, Siblings};
+use crate::version::{Context, Expiry, Policy, Siblings, Value};
 
 impl Machines {
     pub(super) fn start(&mut self, cx: &mut Cx) {
@@ -37,6 +37,7 @@ impl Machines {
         self.exchanges.on_ring_changed(cx);
         self.handoff.check_all(cx);
         Reaper::schedule_scan(cx);
+        Sweeper::schedule(cx);
         self.follow_up(cx);
         self.ring = cx.env.cluster.ring.version();
     }
@@ -140,11 +141,15 @@ impl Machines {
             }
             ClientOp::Put { context, value, options } => {
                 let written_at = context.write_time(cx.now.wall);
-                (Write { request, context, value: value.into(), written_at }, options)
+                let ttl =
+                    if matches!(value, Value::Tombstone) { 0 } else { options.ttl.unwrap_or(props.ttl) };
+                let expiry = Expiry::after(cx.now.wall, ttl);
+                (Write { request, context, value: value.into(), written_at, expiry }, options)
             }
             ClientOp::Update { op, context, options } => {
                 let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
-                (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall }, options)
+                let expiry = Expiry::after(cx.now.wall, options.ttl.unwrap_or(props.ttl));
+                (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall, expiry }, options)
             }
         };
         let needs = Needs::of_write(&options, &props)?;
@@ -228,7 +233,7 @@ impl Machines {
                 // The write must be later than everything that the get has found.
                 let write = Arc::make_mut(&mut put.write);
                 write.written_at = write.written_at.max(answer.context().write_time(cx.now.wall));
-                condition.unmet(&answer).map(ClientError::Unfit)
+                condition.unmet(&answer.expired(cx.now.wall)).map(ClientError::Unfit)
             }
             Err(error) => Some(error),
         };
@@ -489,6 +494,7 @@ impl Machines {
             | Timer::Reap
             | Timer::ReapMore
             | Timer::Rebuild
+            | Timer::Expiry
                 if !self.gossip.is_ready() =>
             {
                 self.postponed.push(timer);
@@ -521,6 +527,7 @@ impl Machines {
                 self.raise_reaping_fence(cx, highest);
             }
             Timer::ReapMore => self.reaper.on_budget(cx),
+            Timer::Expiry => Sweeper::on_timer(cx),
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => {
                 let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();

@@ -12,15 +12,15 @@ use crate::key::Key;
 use crate::message::{ForwardMessage, Message};
 use crate::replica::{Write, WriteContent};
 use crate::time::WallTime;
-use crate::version::Context;
+use crate::version::{Context, Expiry};
 
 impl Machines {
     pub(super) fn on_forward(&mut self, cx: &mut Cx, from: NodeId, message: ForwardMessage) {
         let is_offer = matches!(message, ForwardMessage::Offer { .. });
         match message {
-            ForwardMessage::Offer { op, request, key, context, value, needs, time_left }
-            | ForwardMessage::Request { op, request, key, context, value, needs, time_left } => {
-                let write = Arc::new(forwarded_write(cx, request, context, value));
+            ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
+            | ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry } => {
+                let write = Arc::new(forwarded_write(cx, request, context, value, expiry));
                 let put = PutRequest::new(key, write, needs, cx.expiry(time_left));
                 let caller = Caller::Peer { node: from, op };
                 match (self.check_forwarded_put(cx, &put), is_offer) {
@@ -87,11 +87,17 @@ impl Machines {
 }
 
 /// The write keeps the time that it has on the forwarding node.
-fn forwarded_write(cx: &Cx, request: RequestId, context: Context, value: WriteContent) -> Write {
+fn forwarded_write(
+    cx: &Cx,
+    request: RequestId,
+    context: Context,
+    value: WriteContent,
+    expiry: Expiry,
+) -> Write {
     if cx.has(Flaw::LateForwardIsNew) {
         let context = Context(context.0.with_latest(WallTime::default()));
-        return Write { request, context, value, written_at: cx.now.wall };
+        return Write { request, context, value, written_at: cx.now.wall, expiry };
     }
     let written_at = context.forwarded_time().unwrap_or(cx.now.wall);
-    Write { request, context, value, written_at }
+    Write { request, context, value, written_at, expiry }
 }

@@ -82,6 +82,7 @@ impl Machines {
             (Page { result, .. }, Some(Waiter::RescueScan)) => self.on_rescue_page(cx, result),
             (Hints { result, .. }, Some(Waiter::RescueScan)) => self.on_rescue_hints(cx, result),
             (Page { result, .. }, Some(Waiter::ReapScan)) => self.reaper.on_page(cx, result),
+            (Page { result, .. }, Some(Waiter::ExpiryScan)) => self.sweeper.on_page(cx, result),
             (Occupied { result, .. }, Some(Waiter::HandoffSurvey)) => self.handoff.on_occupied(cx, result),
             (Names { result, .. }, Some(Waiter::ReapNames { op, keys })) => {
                 let agreed = self.reapable_keys(cx, &keys, result);
@@ -189,6 +190,7 @@ impl Machines {
             }
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
             (Ok(Err(_)), Waiter::ReapDrop) => {}
+            (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
                 let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
                 let (homes_added, bytes) = (change.newly_owed.clone(), change.siblings.value_bytes());
@@ -256,6 +258,7 @@ impl Machines {
             }
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
+            Waiter::Expiry => self.sweeper.on_applied(cx, false),
             Waiter::Ignored | Waiter::ReapDrop | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),
         }

@@ -13,7 +13,7 @@ use super::record::{Record, Update, Write};
 use crate::boundary::Answer;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Policy, Siblings, Value};
+use crate::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 
 const STORES: usize = 3;
 
@@ -84,7 +84,13 @@ impl World {
                 self.known.insert(request, known);
                 let written_at = context.write_time(WallTime(clock.into()));
                 let context = if is_forwarded { context.forwarded(written_at) } else { context };
-                let write = Write { request, context, value: Value::Tombstone.into(), written_at };
+                let write = Write {
+                    request,
+                    context,
+                    value: Value::Tombstone.into(),
+                    written_at,
+                    expiry: Expiry::NEVER,
+                };
                 if is_forwarded {
                     self.forwarded.push(write.clone());
                 }

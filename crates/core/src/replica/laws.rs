@@ -12,7 +12,7 @@ use super::record::{Record, Update, Write};
 use crate::boundary::Answer;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Dot, Policy, Siblings, Value, Version, VersionVector};
+use crate::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 
 const STORES: u8 = 3;
 
@@ -163,6 +163,7 @@ impl World {
                 context: self.contexts[usize::from(context)].clone(),
                 value: Value::Tombstone.into(),
                 written_at: WallTime(0),
+                expiry: Expiry::NEVER,
             }),
             made: None,
             mint: Actor {
@@ -301,8 +302,7 @@ quickcheck! {
             request: RequestId(u128::MAX),
             context: Context::EMPTY,
             value: Value::Tombstone.into(),
-            written_at: WallTime(0),
-        };
+            written_at: WallTime(0), expiry: Expiry::NEVER };
         let (made, owed, policy, flaw) = (None, None, Policy::OneValue, None);
         let update =
             Update::Coordinate { write: Arc::new(write), made, mint, continuous_since: 1, past_entries_max: 1_000, owed, policy, flaw };

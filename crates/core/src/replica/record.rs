@@ -21,7 +21,7 @@ pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::datatype::Mutation;
 use crate::id::{NodeId, RequestId};
 use crate::time::WallTime;
-use crate::version::{Context, Digest, Dot, Siblings, Value, Version};
+use crate::version::{Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Record {
@@ -43,6 +43,8 @@ pub struct Write {
     pub value: WriteContent,
     /// The result of [`Context::write_time`] on the node that received the client's request.
     pub written_at: WallTime,
+    /// The node that received the request has determined this too. A delete has no expiry.
+    pub expiry: Expiry,
 }
 
 impl Write {
@@ -58,6 +60,7 @@ impl Write {
     pub(crate) fn dot_in(&self, state: &Siblings, made: Option<Dot>) -> Option<Dot> {
         let is_own = |version: &&Version| {
             version.request == self.request
+                && !version.has_expired()
                 && match &self.value {
                     WriteContent::Value(value) => *value == version.value,
                     WriteContent::Changed(_) => matches!(version.value, Value::DataType(_)),
@@ -121,6 +124,14 @@ impl Hash for WriteContent {
 }
 
 impl Record {
+    fn merge(&mut self, siblings: &Siblings, policy: Policy) {
+        self.siblings = self.siblings.merge(siblings, policy).without_values_behind_tombstone(policy);
+    }
+
+    fn expire(&mut self, now: WallTime, policy: Policy) {
+        self.siblings = self.siblings.expired(now).without_values_behind_tombstone(policy);
+    }
+
     /// Returns those of `homes` that had no hint before.
     fn add_hints(&mut self, homes: impl IntoIterator<Item = NodeId>) -> Vec<NodeId> {
         let mut add = |home: &NodeId| {

@@ -17,7 +17,7 @@ use crate::replica::{Change, Update};
 use crate::ring::{Partition, Ring};
 use crate::storage::StorageOp;
 use crate::time::{Instant, Now, WallTime};
-use crate::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
+use crate::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 
 pub(crate) const ME: NodeId = NodeId(1);
 const PARTITIONS: u32 = 64;
@@ -188,7 +188,14 @@ pub(crate) fn state(count: u64, value: Value) -> Siblings {
     let actor = Actor { node: ME, store: StoreId(1), boot: 1, sequence: 1 };
     let dot = Dot { actor, counter: count };
     let (past, request) = (VersionVector::EMPTY, RequestId(count.into()));
-    Siblings::from_versions(alloc::vec![Version { dot, past, request, written_at: WallTime(0), value }])
+    Siblings::from_versions(alloc::vec![Version {
+        dot,
+        past,
+        request,
+        written_at: WallTime(0),
+        value,
+        expiry: Expiry::NEVER
+    }])
 }
 
 pub(crate) fn data(bytes: usize) -> Value {

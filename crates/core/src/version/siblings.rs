@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::context::Context;
 use super::dot::{Actor, Dot};
+use super::expiry::Expiry;
 use super::prune::pruned_by_counter;
 use super::vector::VersionVector;
 use crate::datatype::DataType;
@@ -33,7 +34,7 @@ pub enum Value {
 }
 
 /// The result of one write. Its dot identifies it. A version never changes, except that its past grows by the versions
-/// that lose against it by their times.
+/// that lose against it by their times, and that its value becomes a tombstone when it expires.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Version {
     pub dot: Dot,
@@ -45,6 +46,7 @@ pub struct Version {
     /// value.
     pub written_at: WallTime,
     pub value: Value,
+    pub expiry: Expiry,
 }
 
 /// Decides what happens to concurrent versions of a key. All replicas of a bucket must use the same policy.
@@ -73,7 +75,8 @@ pub enum Policy {
     OneValue,
 }
 
-/// Identifies the exact set of versions in a state: the xxh3-128 hash of their dots, in order.
+/// Identifies the exact set of versions in a state: the xxh3-128 hash of their dots, in order. Expiries count too, so that
+/// repairs spread the tombstone of an expired value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Digest(pub u128);
 
@@ -123,6 +126,10 @@ impl Siblings {
     }
 
     pub fn digest(&self) -> Digest {
+        if self.has_expiry() {
+            let versions = self.versions().iter().map(|version| (version.dot, version.expiry_state()));
+            return Digest(crate::canonical::digest(&versions.collect::<Vec<_>>()));
+        }
         if let [version] = self.versions() {
             return Digest(xxh3_128(&version.dot.to_bytes()));
         }
@@ -137,7 +144,8 @@ impl Siblings {
 
     /// Checks whether both have the same versions. This is faster than a comparison of their [digests](Self::digest).
     pub fn is_same_set(&self, other: &Self) -> bool {
-        let [own, theirs] = [self, other].map(|state| state.0.iter().map(|version| version.dot));
+        let [own, theirs] =
+            [self, other].map(|state| state.0.iter().map(|version| (version.dot, version.expiry_state())));
         Arc::ptr_eq(&self.0, &other.0) || own.eq(theirs)
     }
 
@@ -202,11 +210,15 @@ impl Siblings {
 
     /// Returns the same versions, with pasts of at most `entries_max` entries. Only a planted bug needs this.
     pub(crate) fn pruned(&self, entries_max: usize) -> Self {
-        let cut = |version: &Version| Version {
+        self.map(|version| Version {
             past: pruned_by_counter(&version.past, &[], entries_max),
             ..version.clone()
-        };
-        Self(self.versions().iter().map(cut).collect())
+        })
+    }
+
+    /// `change` must keep the dot, and must not add to the past.
+    pub(super) fn map(&self, change: impl Fn(&Version) -> Version) -> Self {
+        Self(self.versions().iter().map(change).collect())
     }
 
     /// The result does not depend on clocks, nor on the order in which states arrive: merging is commutative,
@@ -219,6 +231,13 @@ impl Siblings {
         if self.is_empty() {
             return other.clone();
         }
+        if self.has_expiry() || other.has_expiry() {
+            return self.with_expiries_of(other).merge_by(&other.with_expiries_of(self), policy);
+        }
+        self.merge_by(other, policy)
+    }
+
+    fn merge_by(&self, other: &Self, policy: Policy) -> Self {
         match policy {
             Policy::KeepSiblings => self.merge_causally(other),
             Policy::OneValue => {
@@ -276,7 +295,7 @@ impl Siblings {
         self
     }
 
-    fn by_dot(&self, dot: Dot) -> Option<&Version> {
+    pub(super) fn by_dot(&self, dot: Dot) -> Option<&Version> {
         self.0.iter().find(|version| version.dot == dot)
     }
 

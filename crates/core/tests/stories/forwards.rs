@@ -2,7 +2,7 @@
 
 use cartwheel_core::id::RequestId;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
-use cartwheel_core::version::Context;
+use cartwheel_core::version::{Context, Expiry};
 use cartwheel_core::{ClientError, Quorum};
 
 use crate::lab::{TestCluster, key};
@@ -118,8 +118,16 @@ fn a_coordinator_of_an_earlier_release_executes_the_offer_and_is_believed() {
     else {
         panic!("n5 offers the put to n1");
     };
-    let request =
-        ForwardMessage::Request { op, request: RequestId(77), key, context, value, needs, time_left };
+    let request = ForwardMessage::Request {
+        op,
+        request: RequestId(77),
+        key,
+        context,
+        value,
+        needs,
+        time_left,
+        expiry: Expiry::NEVER,
+    };
     cluster.deliver(5, 1, Message::Forward(request));
     cluster.advance(10 * SHORT);
     assert_eq!((cluster.reply(put), &cluster.delayed), (None, &Vec::new()), "no other node gets an offer");

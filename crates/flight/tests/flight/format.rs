@@ -7,7 +7,7 @@ use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_flight::format::{MAGIC, frame};
 use cartwheel_flight::{Entries, Head, Item, RecordedInput, Segment, Values, WrittenValues, redact};
 use quickcheck::{Arbitrary, Gen};
@@ -146,6 +146,7 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
         request: RequestId(1),
         written_at: WallTime(1),
         value: Value::Data(value.clone()),
+        expiry: Expiry::NEVER,
     };
     let result = Ok(Siblings::from_versions(vec![version]));
     let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result });

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Policy, Siblings, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError};
 use cartwheel_riak::content::{Content, Pair};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -106,6 +106,7 @@ async fn names_of_headers_are_spelled_like_riaks() {
         request: RequestId(1),
         written_at: WallTime(1),
         value: content.to_value(),
+        expiry: Expiry::NEVER,
     };
     let siblings = Siblings::from_versions(vec![version]);
     let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());

@@ -136,7 +136,7 @@ mod tests {
     use cartwheel_core::id::{OpId, RequestId};
     use cartwheel_core::membership::ClusterDigest;
     use cartwheel_core::message::{LivenessMessage, MembershipMessage};
-    use cartwheel_core::version::{Context, Value};
+    use cartwheel_core::version::{Context, Expiry, Value};
     use cartwheel_core::{Key, Needs};
 
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
@@ -176,6 +176,7 @@ mod tests {
                 value: Value::Data(value).into(),
                 needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
                 time_left: Duration::ZERO,
+                expiry: Expiry::NEVER,
             })
         };
         let mut queue = Queue::default();

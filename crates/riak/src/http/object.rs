@@ -17,6 +17,7 @@ use crate::{datatype, vtag};
 pub(super) struct RenderedVersion {
     pub vtag: String,
     pub modified: SystemTime,
+    expires: Option<SystemTime>,
     pub deleted: bool,
     pub content: Content,
 }
@@ -34,6 +35,7 @@ impl RenderedVersion {
         Ok(Self {
             vtag: vtag::of_version(version.dot),
             modified: modified(version.written_at),
+            expires: version.expiry.time().map(modified),
             deleted: version.value == Value::Tombstone,
             content,
         })
@@ -68,6 +70,8 @@ impl RenderedVersion {
                 None => headers.push((name, value.to_vec())),
             }
         }
+        let date = |time| ("x-cartwheel-expires".to_owned(), httpdate::fmt_http_date(time).into_bytes());
+        headers.extend(self.expires.map(date));
         headers
     }
 

@@ -63,6 +63,17 @@ impl<'a> Query<'a> {
             sloppy: self.switch("sloppy_quorum")?.unwrap_or(true),
             n: self.n()?,
             condition: None,
+            ttl: self.ttl()?,
+        })
+    }
+
+    fn ttl(&self) -> Result<Option<u32>, Refusal> {
+        let Some(text) = self.text("ttl").filter(|text| *text != "default") else { return Ok(None) };
+        let allowed = crate::props::TTL_ALLOWED;
+        text.parse().map(Some).map_err(|_| Refusal::Parameter {
+            name: "ttl",
+            value: text.to_owned(),
+            allowed,
         })
     }
 

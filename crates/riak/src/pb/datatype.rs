@@ -123,6 +123,7 @@ impl DtUpdate {
                 sloppy: request.sloppy_quorum.unwrap_or(true),
                 n: quorum::homes(request.n_val, n)?,
                 condition: None,
+                ttl: request.ttl,
             },
             timeout: timeout(non_zero(request.timeout))?,
             returns_value: request.return_body == Some(true),

@@ -19,6 +19,7 @@
 //! | `done` | true in the last message of a stream |
 //! | `vclock`, `context` | the versions that the client has read |
 //! | `request_id` | see [`request_id`](crate::pb::request_id()); Riak ignores this field |
+//! | `ttl` | the seconds after which a write expires, or 0 for never; Riak ignores this field |
 
 mod bucket;
 mod coverage;

@@ -50,6 +50,7 @@ impl Put {
             sloppy: request.sloppy_quorum.unwrap_or(true),
             n: quorum::homes(request.n_val, n)?,
             condition: condition(&request, &context),
+            ttl: request.ttl,
         };
         let put = Self {
             bucket: names::bucket_of(bucket_type, &request.bucket),
@@ -113,5 +114,13 @@ fn condition(request: &RpbPutReq, context: &Context) -> Option<Condition> {
 fn content(sent: Content) -> Result<Content, Refusal> {
     let entries = sent.indexes.iter().map(|it| (&it.key[..], it.value.as_deref().unwrap_or_default()));
     let indexes = index_entry::normalize(entries)?;
-    Ok(Content { indexes, vtag: None, last_mod: None, last_mod_usecs: None, deleted: None, ..sent })
+    Ok(Content {
+        indexes,
+        vtag: None,
+        last_mod: None,
+        last_mod_usecs: None,
+        deleted: None,
+        expires_at: None,
+        ..sent
+    })
 }

@@ -42,6 +42,7 @@ fn content(version: &Version, extent: Extent) -> Result<Content, Refusal> {
         last_mod: Some(seconds),
         last_mod_usecs: Some((version.written_at.0 % 1_000_000) as u32),
         deleted: (version.value == Value::Tombstone).then_some(true),
+        expires_at: version.expiry.time().map(|time| time.0),
         ..written
     })
 }

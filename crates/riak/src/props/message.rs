@@ -46,6 +46,7 @@ pub fn from_message(m: &RpbBucketProps) -> Map<String, Value> {
     add("consistent", switch(m.consistent));
     add("write_once", switch(m.write_once));
     add("hll_precision", number(m.hll_precision));
+    add("ttl", number(m.ttl));
     props
 }
 
@@ -93,6 +94,7 @@ pub fn to_message(props: &Map<String, Value>) -> RpbBucketProps {
         consistent: switch("consistent"),
         write_once: switch("write_once"),
         hll_precision: number("hll_precision"),
+        ttl: number("ttl"),
     }
 }
 

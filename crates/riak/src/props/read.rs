@@ -3,7 +3,7 @@ use cartwheel_core::membership::{Datatype, Props};
 use serde_json::{Map, Value};
 
 use super::error::PropertyError;
-use super::fixed_props;
+use super::{TTL_ALLOWED, fixed_props};
 use crate::quorum;
 
 const NOT_A_QUORUM: &str = "not_valid_quorum";
@@ -38,6 +38,7 @@ fn set(props: &mut Props, name: &str, value: &Value, n: u8) -> Result<(), Proper
         "write_once" => props.write_once = Some(boolean(name, value)?),
         "datatype" => props.datatype = Some(datatype(value)?),
         "hll_precision" => props.hll_precision = Some(precision(value)?),
+        "ttl" => props.ttl = Some(ttl(value)?),
         "consistent" if boolean(name, value) == Ok(false) => {}
         "consistent" => return Err(PropertyError::ours(name, "strong consistency is not built")),
         // These fields describe the bucket or the bucket type. They cannot be set.
@@ -129,4 +130,9 @@ fn precision(value: &Value) -> Result<u8, PropertyError> {
         number => number.as_u64().and_then(|bits| u8::try_from(bits).ok()),
     };
     bits.ok_or_else(|| PropertyError::precision(value))
+}
+
+fn ttl(value: &Value) -> Result<u32, PropertyError> {
+    let seconds = value.as_u64().and_then(|seconds| u32::try_from(seconds).ok());
+    seconds.ok_or_else(|| PropertyError::ours("ttl", format!("ttl = {value}: allowed is {TTL_ALLOWED}")))
 }

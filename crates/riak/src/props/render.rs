@@ -74,7 +74,11 @@ pub fn render(owner: &Owner, effective: &OwnerProps) -> Map<String, Value> {
     if let Some(is_on) = props.write_once {
         add("write_once", json!(is_on));
     }
-    for (name, _) in props.others.iter() {
+    if let Some(seconds) = props.ttl {
+        add("ttl", json!(seconds));
+    }
+    // A `ttl` that an older release has stored has no effect. A client that sent it back would give it one.
+    for (name, _) in props.others.iter().filter(|(name, _)| *name != b"ttl") {
         let name = String::from_utf8_lossy(name);
         add(&name, stored_value(props, &name).unwrap_or(Value::Null));
     }

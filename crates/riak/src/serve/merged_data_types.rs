@@ -51,7 +51,7 @@ mod tests {
     use cartwheel_core::datatype::{DataType, Mutation, Op, State};
     use cartwheel_core::id::{NodeId, StoreId};
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::Policy;
+    use cartwheel_core::version::{Expiry, Policy};
 
     use super::*;
 
@@ -59,7 +59,14 @@ mod tests {
         let dot =
             Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
         let (request, written_at) = (RequestId(node.into()), WallTime(node));
-        Version { dot, past: VersionVector::EMPTY, request, written_at, value: value(dot) }
+        Version {
+            dot,
+            past: VersionVector::EMPTY,
+            request,
+            written_at,
+            value: value(dot),
+            expiry: Expiry::NEVER,
+        }
     }
 
     fn gset(node: u64, element: &'static str) -> Version {

@@ -33,7 +33,7 @@ pub(crate) fn without_copies(answer: Answer) -> Answer {
 mod tests {
     use cartwheel_core::id::{NodeId, StoreId};
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Actor, Dot, Policy, VersionVector};
+    use cartwheel_core::version::{Actor, Dot, Expiry, Policy, VersionVector};
 
     use super::*;
 
@@ -45,6 +45,7 @@ mod tests {
             request: RequestId(request),
             written_at: WallTime(node),
             value: Value::Data(value.into()),
+            expiry: Expiry::NEVER,
         }
     }
 

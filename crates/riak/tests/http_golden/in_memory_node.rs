@@ -11,7 +11,7 @@ use cartwheel_core::membership::{Cluster, Datatype, EffectiveProps, PlanError, P
 use cartwheel_core::replica::{Change, Record, Update, UpdateError, Write, WriteContent};
 use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Policy, Siblings, Version};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Policy, Siblings, Version};
 use cartwheel_core::{Answer, ClientError, ClientOp, Config, Key};
 use cartwheel_riak::http::{BucketProps, Call, DataType, Defaults, PropsVerb, Response, ResponseForm, pong};
 use cartwheel_riak::index;
@@ -213,6 +213,7 @@ impl InMemoryNode {
                 // The time is before every date in the recording, so `If-Modified-Since` has the same result as there.
                 written_at: WallTime(1_780_000_000_000_000),
                 value,
+                expiry: Expiry::NEVER,
             };
             dot = Some(version.dot);
             *siblings = siblings.with(version, Policy::KeepSiblings);
@@ -226,7 +227,13 @@ fn apply_change(siblings: &Siblings, value: WriteContent, write: u64) -> Result<
     let record = Record { siblings: siblings.clone(), ..Record::default() };
     let (request, context) = (RequestId(u128::from(write)), Context::EMPTY);
     let update = Update::Coordinate {
-        write: Arc::new(Write { request, context, value, written_at: WallTime(1_780_000_000_000_000) }),
+        write: Arc::new(Write {
+            request,
+            context,
+            value,
+            written_at: WallTime(1_780_000_000_000_000),
+            expiry: Expiry::NEVER,
+        }),
         made: None,
         // The store id differs from that of plain writes, so the dots of both kinds of writes never collide.
         mint: Actor { node: ME, store: StoreId(2), boot: 1, sequence: write },

@@ -27,6 +27,7 @@ impl Scenario {
         self.check_visits()?;
         self.check_faults()?;
         self.check_museum()?;
+        self.check_expiry()?;
         check_range("clock.drift_max_ppm", self.clock.drift_max_ppm, 0..=999_999, None)?;
         if let Some(listing) = self.listing {
             check_interval("listing.every", listing.every)?;

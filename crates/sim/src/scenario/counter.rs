@@ -150,6 +150,8 @@ pub enum Counter {
     ClientMessagesLost,
     /// The judges have ruled on old writes, and the run has forgotten them.
     Checkpoints,
+    /// A disk or a response showed a write as expired. Each write counts once.
+    ValuesExpired,
 }
 
 impl Counter {

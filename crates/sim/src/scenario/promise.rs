@@ -35,10 +35,12 @@ pub enum Promise {
     HintsSuffice,
     AtRest,
     NewHomesWhole,
+    Expires,
 }
 
 impl Promise {
-    /// The promises of every run. `Merged` is only for data types, and `NoUndo` only for buckets with a single value.
+    /// The promises of every run. `Merged` is only for data types, `NoUndo` for buckets with a single value, and
+    /// `Expires` for scenarios with expiry.
     pub const ALL: [Self; 20] = [
         Self::DotUnique,
         Self::ClockMonotone,
@@ -100,6 +102,7 @@ impl Promise {
             Self::ContextTruth => "no response had plain values of a bucket with siblings",
             Self::HintsSuffice => "needs plain writes, hints and `anti_entropy = false`",
             Self::NewHomesWhole => "no ring change moved a record",
+            Self::Expires => "no value expired",
             Self::AtRest => "needs `rest`, and a cluster that converges",
         }
     }
@@ -144,6 +147,7 @@ impl Promise {
                 "Without the periodic comparison of copies, a write did not reach all of its nodes"
             }
             Self::NewHomesWhole => "Gets switched to a new home that lacks data of the old ones",
+            Self::Expires => "A value expired too early or too late, or came back after it had expired",
             Self::AtRest => "Nodes keep changing or sending data although there is nothing left to do",
         }
     }

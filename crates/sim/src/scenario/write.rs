@@ -32,7 +32,7 @@ impl Scenario {
             let defaults = defaults.get(section).and_then(Value::as_table).cloned().unwrap_or_default();
             write_section(&mut text, section, values, &defaults);
         }
-        for section in ["nemesis", "listing"] {
+        for section in ["nemesis", "listing", "expiry"] {
             let Some(Value::Table(values)) = whole.get(section) else { continue };
             write_section(&mut text, section, values, &Table::new());
         }

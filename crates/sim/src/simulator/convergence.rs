@@ -8,6 +8,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{ClusterDigest, MemberStatus};
 use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Ring;
+use cartwheel_core::time::WallTime;
 use cartwheel_core::{Key, Status};
 
 use super::{Event, Process, Simulator};
@@ -114,6 +115,10 @@ impl Simulator<'_> {
             let cluster = &self.scenario.cluster;
             // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
             let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
+            let will_expire = || {
+                let has_sweeper = self.scenario.expiry.is_some() && !process.is_gone();
+                has_sweeper && !process.disk.scan_expired(WallTime(u64::MAX), 1).records.is_empty()
+            };
             [
                 ("hints", process.disk.hints()),
                 // This total must be zero, too: a node cannot leave the cluster while it counts hints.
@@ -124,6 +129,7 @@ impl Simulator<'_> {
                 ("partitions to hand over", status.handoff_open()),
                 ("records to mend", status.mending()),
                 ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
+                ("or more values that will expire", usize::from(will_expire())),
                 ("pending membership updates", usize::from(!status.membership_idle())),
                 (
                     "unfinished departures",

@@ -43,6 +43,7 @@ pub enum DiskWork {
     Damage,
     Occupied,
     Scan,
+    ScanExpired,
 }
 
 /// The subject of an event, such as the key of a message. Events without a particular subject share [`Subject::NONE`].

@@ -265,6 +265,10 @@ impl Simulator<'_> {
         for process in &mut self.processes {
             process.disk.set_lying(false);
             process.disk_errors.end(self.now);
+            // A value that was written by a clock that was far ahead would outlast the run.
+            let behind_us =
+                self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.now).wall.0);
+            process.clock.offset_us += behind_us as i64;
         }
         for node in 0..self.processes.len() as u32 {
             self.free_disk_space(node);

@@ -10,6 +10,7 @@ mod data_types;
 mod dots;
 mod durable;
 mod ending;
+mod expiry;
 mod findings;
 mod forgetting;
 mod handoff;
@@ -59,6 +60,7 @@ use self::contexts::ContextOracle;
 use self::data_types::DataTypeOracle;
 use self::dots::DotOracle;
 use self::durable::Claim;
+use self::expiry::ExpiryOracle;
 use self::handoff::HandoffOracle;
 use self::hints::{DeliveryLimit, HintOracle};
 use self::hints_suffice::HintsSufficeOracle;
@@ -105,6 +107,7 @@ pub(crate) struct Oracle {
     pub data_types: DataTypeOracle,
     pub siblings: SiblingOracle,
     pub undo: UndoOracle,
+    pub expiry: ExpiryOracle,
     listing: ListingOracle,
     contexts: ContextOracle,
     hints_suffice: HintsSufficeOracle,
@@ -140,6 +143,7 @@ impl Oracle {
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(cluster.converges()),
             undo: UndoOracle::new(scenario),
+            expiry: ExpiryOracle::new(scenario),
             listing: ListingOracle::new(scenario),
             hints_suffice: HintsSufficeOracle::new(scenario),
             ..Self::default()
@@ -242,6 +246,7 @@ impl Oracle {
 
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
         self.node_outages.on_input(snapshot, node, input);
+        self.expiry.on_input(snapshot, node);
         let node = name(node);
         self.is_serving_peer = false;
         match input {
@@ -251,6 +256,7 @@ impl Oracle {
                     _ => request.request,
                 };
                 self.quorums.on_request(snapshot, node, id, request);
+                self.expiry.on_request(snapshot, node, request);
                 // This check takes longer with each write, and the run of an application forgets none.
                 if !self.data_types.is_of_application {
                     self.contexts.on_request(node, request.call, &request.key);
@@ -364,7 +370,9 @@ impl Oracle {
             } => {
                 self.listing.on_refusal(*to);
             }
-            Output::Coverage(reply) => self.listing.on_reply(snapshot, node, reply, &mut self.findings),
+            Output::Coverage(reply) => {
+                self.listing.on_reply(snapshot, node, reply, &self.expiry, &mut self.findings)
+            }
             Output::StartOver { .. } => {
                 self.starting_over.insert(node);
                 let has_lost = self.known.losses.has_lost(node);
@@ -411,6 +419,9 @@ impl Oracle {
         self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
         self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
         self.contexts.on_response(snapshot, call, answer, findings);
+        answer
+            .into_iter()
+            .for_each(|answer| self.expiry.on_response(snapshot, node, &answer.siblings, findings));
     }
 
     fn on_put_acknowledged(

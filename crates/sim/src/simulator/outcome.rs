@@ -69,6 +69,7 @@ impl Simulator<'_> {
             (Counter::MessagesDelayed, self.network.delayed),
             (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
             (Counter::FalseSiblingsExplained, verdict.explained),
+            (Counter::ValuesExpired, self.oracle.expiry.expired_count),
             (Counter::Deletes, deletes.count() as u64 + self.checkpoints.deletes),
         ] {
             if count > 0 {
@@ -126,6 +127,7 @@ impl Simulator<'_> {
             Promise::Merged => has_data_types,
             Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
             Promise::NoUndo => !findings.one_value.is_empty(),
+            Promise::Expires => self.scenario.expiry.is_some(),
             _ => true,
         };
         Promise::VARIANTS

@@ -13,7 +13,8 @@ use crate::scenario::{Counter, Fault, QuorumSpec, TypeStep};
 pub(super) struct SettingTask {
     node: u32,
     op: AdminOp,
-    origin: Origin,
+    /// `None`: the setting is not a fault.
+    origin: Option<Origin>,
     pub state: SettingState,
 }
 
@@ -48,9 +49,23 @@ impl Simulator<'_> {
             }
             _ => return,
         };
-        let task = self.operator.settings.len();
-        self.operator.settings.push(SettingTask { node: node - 1, op, origin, state: SettingState::Open });
         self.fault_log.note(origin, Err("the node never took the change"));
+        self.add_setting_task(node - 1, op, Some(origin));
+    }
+
+    pub(super) fn request_bucket_ttls(&mut self) {
+        let Some(ttl) = self.scenario.expiry.as_ref().map(|it| it.bucket_ttl).filter(|ttl| *ttl > 0) else {
+            return;
+        };
+        for number in 0..self.scenario.workload.buckets {
+            let props = Props { ttl: Some(ttl), ..Props::default() };
+            self.add_setting_task(0, AdminOp::SetProps { bucket: self.bucket(number), props }, None);
+        }
+    }
+
+    fn add_setting_task(&mut self, node: u32, op: AdminOp, origin: Option<Origin>) {
+        let task = self.operator.settings.len();
+        self.operator.settings.push(SettingTask { node, op, origin, state: SettingState::Open });
         self.attempt_setting_task(task);
     }
 
@@ -98,7 +113,7 @@ impl Simulator<'_> {
             Err(_) => return,
         };
         task.state = SettingState::Done;
-        self.fault_log.note(task.origin, strike);
+        task.origin.into_iter().for_each(|origin| self.fault_log.note(origin, strike));
         if strike.is_ok() {
             self.count(counter);
             self.meter.spreading_since_ns.get_or_insert(self.now);

@@ -35,6 +35,8 @@ pub enum Component {
     Outages { client: u32 },
     /// The order of the keys, from the most popular to the least popular.
     Keys,
+    /// The times to live in a swarm scenario.
+    Expiry,
 }
 
 impl Component {
@@ -50,6 +52,7 @@ impl Component {
             Self::Outages { client } => [9, client, 0, 0],
             Self::Keys => [10, 0, 0, 0],
             Self::Mutation => [11, 0, 0, 0],
+            Self::Expiry => [20, 0, 0, 0],
         }
     }
 }

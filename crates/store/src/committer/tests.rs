@@ -6,7 +6,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::Write;
 use cartwheel_core::storage::{StorageError, StorageOp, StorageRequest};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
 use tempfile::TempDir;
 
 use super::*;
@@ -30,6 +30,7 @@ fn put(n: u64, value: &[u8]) -> Update {
             context: Context::EMPTY,
             value: Value::Data(value.to_vec().into()).into(),
             written_at: WallTime(n),
+            expiry: Expiry::NEVER,
         }),
         made: None,
         mint: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: n },

@@ -1,8 +1,8 @@
 //! Maintains the index of the keys in each bucket, and of the index entries of their values.
 //!
 //! An [`Indexer`], which is a pure function of the client API, determines the entries of a value. Each key also has an
-//! entry for itself. An entry is marked as [`HIDDEN`] if the latest version of its key does not have it. So the index
-//! stays valid when a bucket changes between showing all versions and showing one.
+//! entry for itself. The [`Visibility`] of an entry says when it expires, and whether the latest version of its key has it.
+//! So the index stays valid when a bucket changes between showing all versions and showing one.
 //!
 //! A marker contains the format of the index, the version of the indexer, and the number of commits after which the
 //! index was last exact. When the directory is opened, the marker reveals three cases: there is no index, another
@@ -17,13 +17,15 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, Scan, Span, index_entries};
+use cartwheel_core::coverage::{Entry, EntryPage, Indexer, PAGE_BYTES_MAX, Query, Scan, Span};
 use cartwheel_core::membership::Bucket;
 use cartwheel_core::replica::Record;
 use cartwheel_core::storage::StorageError;
-use cartwheel_core::version::{Policy, Siblings};
-use cartwheel_wire::{decode_index_key, encode_index_key, index_key_fits, index_prefix};
+use cartwheel_core::version::{Policy, Value};
+use cartwheel_wire::{decode_index_key, encode_index_key, encode_key, index_key_fits, index_prefix};
 
+use super::expiries::{self, expiry_entry, record_of_entry};
+use super::visibility::Visibility;
 use super::{Engine, RecordChange, decode_stored};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Snapshot, end_of_prefix};
 use crate::error::OpenError;
@@ -32,9 +34,6 @@ use crate::error::OpenError;
 pub const MARKER: &str = "index";
 
 const FORMAT: u8 = 2;
-
-/// The value of an entry that only counts in buckets that show all versions. Other entries have an empty value.
-const HIDDEN: &[u8] = &[1];
 
 /// The maximum number of entries that are scanned for a page, including those of keys that the scan does not cover.
 const SCANNED_MAX: usize = 16_384;
@@ -60,25 +59,32 @@ impl Indexing {
     }
 
     /// Returns the index entries of `key` as disk keys with their values.
-    pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, &'static [u8]> {
+    pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, Bytes> {
         let Some(Record { siblings, .. }) = record else { return BTreeMap::new() };
-        let has_several = siblings.versions().len() > 1;
-        let of_latest = has_several.then(|| self.disk_keys(key, &siblings.visible(Policy::OneValue)));
-        let with_value = |entry: Bytes| {
-            let is_hidden = of_latest.as_ref().is_some_and(|of_latest| !of_latest.contains(&entry));
-            (entry, if is_hidden { HIDDEN } else { &[] })
-        };
-        self.disk_keys(key, siblings).into_iter().map(with_value).collect()
+        let latest = siblings.visible(Policy::OneValue);
+        let mut entries: BTreeMap<Bytes, Visibility> = BTreeMap::new();
+        for version in siblings.versions() {
+            let is_latest = latest.versions().iter().any(|latest| latest.dot == version.dot);
+            let own = Visibility { of_any: version.expiry, of_latest: is_latest.then_some(version.expiry) };
+            for entry in self.disk_keys(key, &version.value) {
+                let all = entries.entry(entry).or_insert(own);
+                (all.of_any, all.of_latest) = (all.of_any.max(own.of_any), all.of_latest.or(own.of_latest));
+            }
+        }
+        let of_listings = entries.into_iter().map(|(entry, visibility)| (entry, visibility.encode()));
+        of_listings.chain(expiry_entry(key, siblings).map(|entry| (entry, Bytes::new()))).collect()
     }
 
-    /// Returns the disk keys of all index entries of `key`. Entries that are too long for a disk key are logged and
+    /// Returns the disk keys of all index entries of a value of `key`. Entries that are too long for a disk key are logged and
     /// left out. Client APIs refuse such entries.
-    fn disk_keys(self, key: &Key, siblings: &Siblings) -> BTreeSet<Bytes> {
-        if !siblings.is_found() {
-            return BTreeSet::new();
-        }
+    fn disk_keys(self, key: &Key, value: &Value) -> BTreeSet<Bytes> {
+        let terms = match value {
+            Value::Data(data) => (self.indexer)(data),
+            Value::DataType(_) => Vec::new(),
+            Value::Tombstone => return BTreeSet::new(),
+        };
         let mut entries: BTreeSet<Bytes> = [encode_index_key(key, b"", b"")].into();
-        for (field, term) in index_entries(siblings, self.indexer) {
+        for (field, term) in terms {
             if field.is_empty() || !index_key_fits(key, &field, &term) {
                 tracing::error!(%key, bytes = term.len(), "left out an index entry that is too long");
                 continue;
@@ -109,12 +115,19 @@ impl Engine {
     }
 
     /// Removes the index entries of a damaged record. Only the index still knows them, so this reads all entries of the
-    /// bucket.
+    /// bucket, and all expiries.
     pub(super) fn unindex_entries(&self, batch: &mut Batch, key: &Key) -> Result<(), EngineError> {
         let prefix = index_prefix(&[key.bucket_type(), key.bucket()]);
         for entry in self.db.snapshot().prefix(Keyspace::Index, &prefix) {
             let (entry, _) = entry?;
             if decode_index_key(&entry).is_ok_and(|parts| parts[4] == key.key()) {
+                batch.remove(Keyspace::Index, entry);
+            }
+        }
+        let disk_key = encode_key(key);
+        for entry in self.db.snapshot().prefix(Keyspace::Index, expiries::PREFIX) {
+            let (entry, _) = entry?;
+            if record_of_entry(&entry) == Some(&disk_key[..]) {
                 batch.remove(Keyspace::Index, entry);
             }
         }
@@ -245,7 +258,9 @@ impl Engine {
 
     /// Checks whether an index entry of `key` with this `value` belongs to the result.
     fn is_covered(&self, scan: &Scan, key: &Key, value: &[u8]) -> bool {
-        if value == HIDDEN && scan.one_value.contains(key.bucket()) {
+        let Visibility { of_any, of_latest } = Visibility::decode(value);
+        let expiry = if scan.one_value.contains(key.bucket()) { of_latest } else { Some(of_any) };
+        if expiry.is_none_or(|expiry| expiry.is_due(scan.now)) {
             return false;
         }
         let partitions = self.trees.get().map_or(0, |trees| trees.partitions);

@@ -126,7 +126,7 @@ fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::id::{NodeId, StoreId};
-    use cartwheel_core::version::{Actor, Dot, VersionVector};
+    use cartwheel_core::version::{Actor, Dot, Expiry, VersionVector};
 
     use super::*;
     use crate::record::encode_with_checksum;
@@ -140,6 +140,7 @@ mod tests {
             request: cartwheel_core::id::RequestId(u128::from(counter)),
             written_at: cartwheel_core::time::WallTime(0),
             value: Value::Data(data.clone()),
+            expiry: Expiry::NEVER,
         };
         Record { siblings: Siblings::from_versions(vec![version]), ..Record::default() }
     }

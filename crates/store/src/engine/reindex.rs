@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use cartwheel_core::ring::Token;
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::expiries::record_of_entry;
 use super::index::decode_index_entry;
 use super::tombstones::{is_reapable, reindex_tombstone};
 use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
@@ -32,7 +33,10 @@ impl Engine {
                 let (entry, _) = entry?;
                 let token = match keyspace {
                     Keyspace::Hints => entry.get(8..).map(token_of),
-                    Keyspace::Index => decode_index_entry(&entry).map(|(key, _)| key.token().0),
+                    Keyspace::Index => match record_of_entry(&entry) {
+                        Some(disk_key) => Some(token_of(disk_key)),
+                        None => decode_index_entry(&entry).map(|(key, _)| key.token().0),
+                    },
                     _ => Some(token_of(&entry)),
                 };
                 if token.is_none_or(|token| contains(tokens, token)) {

@@ -134,7 +134,7 @@ impl Engine {
 
     /// Returns the first of `records` that are readable and wanted. A page is limited in number and in bytes, but can always
     /// take one record.
-    fn page(
+    pub(super) fn page(
         &self,
         records: impl Iterator<Item = Result<Option<(Key, Record)>, EngineError>>,
         limit: u32,

@@ -7,7 +7,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector};
 use tempfile::TempDir;
 
 use super::*;
@@ -38,6 +38,7 @@ pub(super) fn record(n: u64) -> Record {
         request: RequestId(n.into()),
         written_at: WallTime(0),
         value: Value::Data(value.collect::<Vec<u8>>().into()),
+        expiry: Expiry::NEVER,
     }]);
     Record { siblings, ..Record::default() }
 }

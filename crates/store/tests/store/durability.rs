@@ -4,7 +4,9 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Policy, SIBLINGS_MAX, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{
+    Actor, Dot, Expiry, Policy, SIBLINGS_MAX, Siblings, Value, Version, VersionVector,
+};
 use tempfile::TempDir;
 
 use crate::support::{key, put, start, values};
@@ -100,6 +102,7 @@ fn siblings_of(node: u64) -> Siblings {
         request: RequestId(u128::from(node) << 64 | u128::from(counter)),
         written_at: WallTime(0),
         value: Value::Data("milk".into()),
+        expiry: Expiry::NEVER,
     };
     Siblings::from_versions((1..=SIBLINGS_MAX as u64).map(version).collect())
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
@@ -11,11 +12,15 @@ use cartwheel_core::membership::Bucket;
 use cartwheel_core::replica::Update;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageOp};
-use cartwheel_core::version::Siblings;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Expiry, Policy, Siblings};
 use cartwheel_store::{Indexing, OpenedStore, Store};
 use tempfile::TempDir;
 
 use crate::support::{PARTITIONS, TestStore, delete, identity, put, put_with_hint};
+
+/// Some of the values have expired at this time.
+const NOW: WallTime = WallTime(2);
 
 /// Returns the index entries of a value: its words of the form `field=term`, separated by spaces.
 fn index_entries(value: &Bytes) -> Vec<(Bytes, Bytes)> {
@@ -94,7 +99,7 @@ fn read_all_pages(store: &TestStore, query: &Query, partitions: &[Partition], li
 /// Of the buckets, only `b` shows a single value.
 fn scan(query: &Query, partitions: &[Partition], after: Option<Entry>, limit: u32) -> Scan {
     let one_value = OneValueBuckets { are_all_others: false, names: vec![b"b".to_vec()] };
-    Scan { query: query.clone(), partitions: partitions.into(), after, limit, one_value }
+    Scan { query: query.clone(), partitions: partitions.into(), after, limit, one_value, now: NOW }
 }
 
 fn expected(records: &BTreeMap<Key, Siblings>, query: &Query, partitions: &[Partition]) -> Vec<Entry> {
@@ -104,7 +109,23 @@ fn expected(records: &BTreeMap<Key, Siblings>, query: &Query, partitions: &[Part
     found.entries
 }
 
+fn check_expiries(store: &TestStore, records: &BTreeMap<Key, Siblings>) {
+    let mut due: Vec<(Key, Siblings)> = records.clone().into_iter().collect();
+    due.retain(|(_, state)| state.next_expiry().is_due(NOW));
+    due.sort_by_key(|(_, state)| state.next_expiry());
+    for limit in [1, 1_000] {
+        let StorageCompletion::Page { result: Ok(page), .. } =
+            store.execute(StorageOp::ScanExpired { now: NOW, limit })
+        else {
+            panic!("a page");
+        };
+        assert_eq!(page.records, due[..due.len().min(limit as usize)]);
+        assert_eq!(page.next.is_some(), due.len() > limit as usize);
+    }
+}
+
 fn check_index(store: &TestStore, records: &BTreeMap<Key, Siblings>) {
+    check_expiries(store, records);
     let all: Vec<Partition> = (0..PARTITIONS).map(Partition).collect();
     for partitions in [&all[..], &all[2..5], &all[7..]] {
         for query in queries() {
@@ -125,13 +146,20 @@ fn apply_changes(store: &TestStore, records: &mut BTreeMap<Key, Siblings>, from:
         let random = step.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
         let key = typed(buckets[(random % 4) as usize], &(random / 4 % 9).to_string());
         let held = records.get(&key).cloned().unwrap_or_default();
-        let update = match random / 64 % 6 {
+        let mut update = match random / 64 % 7 {
+            6 => Update::Expire { now: WallTime(1), policy: Policy::KeepSiblings },
             0 => delete(step, &held, None),
             1 => Update::Drop { held: held.digest() },
             3 => delete(step, &Siblings::default(), None),
             2 => put_with_hint(step, "f=1 g=1", Some(cartwheel_core::id::NodeId(9))),
             _ => put(step, &format!("f={} f={} g=2 plain", random % 3, random / 7 % 30)),
         };
+        if let Update::Coordinate { write, .. } = &mut update
+            && random / 64 % 7 >= 4
+        {
+            Arc::make_mut(write).expiry =
+                [1, 2, 3, u64::MAX].map(|time| Expiry(WallTime(time)))[(random / 1_024 % 4) as usize];
+        }
         if let Ok(change) = store.apply(&key, update.clone()).expect("applied") {
             records.insert(
                 key,

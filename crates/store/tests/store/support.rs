@@ -11,7 +11,7 @@ use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::replica::{Change, Update, UpdateError, Write};
 use cartwheel_core::storage::{Page, StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Policy, Siblings, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
 use cartwheel_store::{Identity, OpenedStore, Store, StoreHandle};
 
 /// A working store needs far less time than this.
@@ -39,6 +39,7 @@ pub fn put_with_hint(request: u64, value: &str, hint_home: Option<NodeId>) -> Up
             context: Context::EMPTY,
             value: Value::Data(value.as_bytes().to_vec().into()).into(),
             written_at: WallTime(request),
+            expiry: Expiry::NEVER,
         }),
         made: None,
         mint: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: request },

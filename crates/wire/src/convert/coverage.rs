@@ -20,7 +20,7 @@ convert! {
         [op, n: "coverage.n"] {CoverageMessage::Ask { op, n, scan }}
             = {Coverage { op, body: Some(Body::Ask(schema::ScanRequest { n, query, partitions, after, limit })) }}
             encode {
-                let Scan { query, partitions, after, limit, one_value: _ } = &**scan;
+                let Scan { query, partitions, after, limit, one_value: _, now: _ } = &**scan;
                 let (query, after, limit) = (query.to_wire(), after.to_wire(), *limit);
                 let partitions = Some(encode_partitions(partitions));
             }

@@ -15,24 +15,24 @@ use crate::schema::message::{
 convert! {
     required ForwardMessage = Forward {
         [op, request, key: "request.key", context: "request.context", value: "request.value",
-            n: "request.n", w: "request.w", pw: "request.pw", time_left]
+            n: "request.n", w: "request.w", pw: "request.pw", time_left, expiry]
             {ForwardMessage::Request {
-                op, request, key, context, value, time_left,
+                op, request, key, context, value, time_left, expiry,
                 needs: Needs { n, total: w, homes: pw, sloppy },
             }}
             = {Forward { op, body: Some(ForwardBody::Request(Request {
-                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, is_offer: false,
+                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, expiry, is_offer: false,
             })) }}
             encode { let strict = !sloppy; }
             decode { let sloppy = !strict; }
         [op, request, key: "request.key", context: "request.context", value: "request.value",
-            n: "request.n", w: "request.w", pw: "request.pw", time_left]
+            n: "request.n", w: "request.w", pw: "request.pw", time_left, expiry]
             {ForwardMessage::Offer {
-                op, request, key, context, value, time_left,
+                op, request, key, context, value, time_left, expiry,
                 needs: Needs { n, total: w, homes: pw, sloppy },
             }}
             = {Forward { op, body: Some(ForwardBody::Request(Request {
-                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, is_offer: true,
+                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, expiry, is_offer: true,
             })) }}
             encode { let strict = !sloppy; }
             decode { let sloppy = !strict; }

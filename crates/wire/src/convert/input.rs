@@ -74,9 +74,9 @@ convert! {
 
 convert! {
     required WriteOptions = schema::Put {
-        [w: "put.w", pw: "put.pw", dw: "put.dw", node_confirms: "put.node_confirms", n: "put.n", condition]
-            {WriteOptions { w, pw, dw, node_confirms, sloppy, n, condition }}
-            = {schema::Put { context, w, pw, dw, node_confirms, strict, n, value, condition }}
+        [w: "put.w", pw: "put.pw", dw: "put.dw", node_confirms: "put.node_confirms", n: "put.n", condition, ttl]
+            {WriteOptions { w, pw, dw, node_confirms, sloppy, n, condition, ttl }}
+            = {schema::Put { context, w, pw, dw, node_confirms, strict, n, value, condition, ttl }}
             encode { let (context, value, strict) = (None, None, !sloppy); }
             decode {
                 _ = (context, value);

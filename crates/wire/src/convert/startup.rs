@@ -20,21 +20,21 @@ convert! {
             node, name, address, founders, ring: "config.ring", n: "config.n", r: "config.r", w: "config.w",
             policy, request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
             hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, background_latency_target, background_window,
+            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
             background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
             request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing
         ] {Config {
             node, contact: Contact { name, address }, founders, ring, shares, n, r, w, policy,
             request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
             hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, background_latency_target, background_window,
+            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
             background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
             request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing, flaw, read_policy,
         }} = {schema::Config {
             node, name, address, founders, ring, shares, n, r, w, policy,
             request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
             hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, background_latency_target, background_window,
+            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
             background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
             request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, not_healing: healing, hedge_after,
         }}

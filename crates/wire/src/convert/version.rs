@@ -1,6 +1,6 @@
 use cartwheel_core::replica::Record;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 
 use super::{Wire, nodes, out_of_range};
 use crate::error::DecodeError;
@@ -57,8 +57,17 @@ convert! {
     }
 }
 
+impl Wire<Option<u64>> for Expiry {
+    fn to_wire(&self) -> Option<u64> {
+        self.time().map(|time| time.0)
+    }
+    fn from_wire(time: Option<u64>, _: &'static str) -> Result<Self, DecodeError> {
+        Ok(time.map_or(Self::NEVER, |time| Self(WallTime(time))))
+    }
+}
+
 same_fields! {
-    Version = schema::Version [dot: "version.dot", past: "version.past", request, written_at, value: "version.value"]
+    Version = schema::Version [dot: "version.dot", past: "version.past", request, written_at, value: "version.value", expiry]
     decode {
         if VersionVector::contains(&past, dot) {
             return Err(DecodeError::OwnPast(dot));

@@ -54,6 +54,7 @@ schema! {
         n: optional uint32 = 7,
         value: oneof PutValue(8, 9, 12, 13),
         condition: Option<Condition> = 10,
+        ttl: optional uint32 = 14,
     }
 
     message Condition {

@@ -102,6 +102,7 @@ schema! {
         strict: bool = 11,
         /// This is true if the receiver must wait for `Proceed`. Earlier releases ignore it.
         is_offer: bool = 14,
+        expiry: optional uint64 = 15,
         value: oneof PutValue {
             Data: bytes = 8,
             Tombstone(NoData) = 9,

@@ -46,6 +46,7 @@ schema! {
         data_type_bytes_max: optional uint64 = 40,
         /// Gets are hedged after this time. With 0, the time follows the latencies.
         hedge_after: optional uint64 = 41,
+        expiry_interval: optional uint64 = 45,
     }
 
     message NodeShare { node: fixed64 = 1, share: Option<Share> = 2 }

@@ -26,6 +26,8 @@ schema! {
         request: flat(3, 4) Halves34,
         written_at: uint64 = 5,
         value: oneof Value { Data: bytes = 6, Tombstone(NoData) = 7, DataType(DataType) = 8 },
+        /// The time at which the value expires. Earlier releases drop this field.
+        expiry: optional uint64 = 9,
     }
 
     message Record { siblings: Option<Siblings> = 1, kept: Option<Dot> = 2, owed: repeated fixed64 = 3 }

@@ -28,7 +28,9 @@ use cartwheel_core::replica::{Change as RecordChange, HintTotal, Record, UpdateE
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Digest, Dot, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{
+    Actor, Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
+};
 use cartwheel_core::{
     AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, Condition, Config, Input,
     InvalidRequest, Key, Needs, Quorum, QuorumKind, ReadOptions, RepairMechanisms, UnmetCondition,
@@ -118,10 +120,21 @@ fn value(g: &mut Gen) -> Value {
     }
 }
 
+fn expiry(g: &mut Gen) -> Expiry {
+    option(g, number).map_or(Expiry::NEVER, |time| Expiry(WallTime(time)))
+}
+
 fn version(g: &mut Gen) -> Version {
     let dot = dot(g);
     let past = vector(g).entries().iter().copied().filter(|seen| seen.actor != dot.actor).collect();
-    Version { dot, past, request: request(g), written_at: WallTime(number(g)), value: value(g) }
+    Version {
+        dot,
+        past,
+        request: request(g),
+        written_at: WallTime(number(g)),
+        value: value(g),
+        expiry: expiry(g),
+    }
 }
 
 fn siblings(g: &mut Gen) -> Siblings {
@@ -215,6 +228,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             value: value(g).into(),
             needs: Needs { n: any(g), total: any(g), homes: any(g), sloppy: any(g) },
             time_left: Duration::from_nanos(any(g)),
+            expiry: expiry(g),
         },
         0 => ForwardMessage::Request {
             op,
@@ -224,6 +238,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
             value: if any(g) { value(g).into() } else { WriteContent::Changed(Arc::new(mutation(g))) },
             needs: Needs { n: any(g), total: any(g), homes: any(g), sloppy: any(g) },
             time_left: Duration::from_nanos(any(g)),
+            expiry: expiry(g),
         },
         1 => ForwardMessage::Accepted { op },
         _ => {
@@ -397,6 +412,7 @@ fn props_of_bucket(g: &mut Gen, n: u8) -> Props {
         hll_precision: option(g, any),
         write_once: option(g, any),
         others: (0..below(g, 4)).map(|at| (vec![at as u8], any(g))).collect(),
+        ttl: option(g, any),
     }
 }
 
@@ -502,6 +518,7 @@ fn client_op(g: &mut Gen) -> ClientOp {
         sloppy: any(g),
         n: option(g, any),
         condition: option(g, condition),
+        ttl: option(g, any),
     };
     if any(g) {
         let Mutation { op, context } = mutation(g);
@@ -645,6 +662,7 @@ fn config(g: &mut Gen) -> Config {
         digest_reply_bytes_min: option(g, any),
         healing: RepairMechanisms { anti_entropy: any(g), read_repair: any(g), hints: any(g) },
         flaw: None,
+        expiry_interval: option(g, any).map(Duration::from_nanos),
     }
 }
 

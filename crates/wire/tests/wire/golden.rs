@@ -22,7 +22,7 @@ use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Digest, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, Key, Needs, Quorum, QuorumKind};
 use cartwheel_wire::{
     decode_cluster, decode_context, decode_data_type, decode_key, decode_message, decode_record,
@@ -40,6 +40,7 @@ fn version(dot: Dot, past: &[Dot], value: Value) -> Version {
         request: RequestId(0x0102),
         written_at: WallTime(1_000),
         value,
+        expiry: Expiry::NEVER,
     }
 }
 
@@ -180,6 +181,7 @@ fn handshake_of_a_forward() {
         value: Value::Data(Bytes::from_static(b"milk")).into(),
         needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
         time_left: Duration::from_millis(250),
+        expiry: Expiry::NEVER,
     };
     for (message, bytes) in [
         (
@@ -213,6 +215,7 @@ fn forward_messages() {
         value: Value::Data(Bytes::from_static(b"milk")).into(),
         needs: Needs { n: 3, total: 2, homes: 0, sloppy: true },
         time_left: Duration::from_millis(250),
+        expiry: Expiry::NEVER,
     };
     assert_message(
         Message::Forward(request),

@@ -13,7 +13,7 @@ use cartwheel_core::message::{AntiEntropyMessage, Message, ReapMessage, ReplicaM
 use cartwheel_core::replica::{REAP_BATCH_MAX, Record};
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Digest, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Context, Digest, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{AdminOp, AdminRequest, Input, Key};
 use cartwheel_wire::limits::{
     ADDRESS_BYTES_MAX, BUCKETS_MAX, CLUSTER_BYTES_MAX, KEY_BYTES_MAX, LIVES_MAX, MEMBERS_MAX,
@@ -34,7 +34,7 @@ fn vector(entries: usize) -> VersionVector {
 
 fn version(dot: Dot, past: VersionVector) -> Version {
     let (request, written_at) = (RequestId(0), WallTime(0));
-    Version { dot, past, request, written_at, value: Value::Tombstone }
+    Version { dot, past, request, written_at, value: Value::Tombstone, expiry: Expiry::NEVER }
 }
 
 fn siblings(count: usize) -> Siblings {

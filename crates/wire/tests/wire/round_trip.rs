@@ -6,7 +6,7 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::replica::Change;
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{ClientOp, ClientRequest, Input, Key, WriteOptions};
 use cartwheel_wire::{
     SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
@@ -39,6 +39,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         request: RequestId(1),
         written_at: WallTime(1),
         value: value.clone(),
+        expiry: Expiry::NEVER,
     };
     let (siblings, ticket) = (Siblings::from_versions(vec![version]), Ticket(1));
     let reply = ReplicaMessage::ReadReply { op: OpId(1), result: Ok(siblings.clone()) };

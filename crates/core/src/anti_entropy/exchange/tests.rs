@@ -4,7 +4,7 @@ use super::*;
 use crate::id::{RequestId, StoreId};
 use crate::replica::test_node::TestNode;
 use crate::time::WallTime;
-use crate::version::{Actor, Dot, Value, Version, VersionVector};
+use crate::version::{Actor, Dot, Expiry, Value, Version, VersionVector};
 
 /// Plays the disk and the peer until this node lists the keys of some leaves. This node has no keys, and the trees differ
 /// in 256 leaves.
@@ -112,6 +112,7 @@ fn siblings(value_bytes: usize) -> Siblings {
         request: RequestId(1),
         written_at: WallTime(1),
         value: Value::Data(alloc::vec![0; value_bytes].into()),
+        expiry: Expiry::NEVER
     }])
 }
 

@@ -282,6 +282,7 @@ impl Put {
             value: version.value.clone().into(),
             needs: self.tally.needs(),
             time_left: expires_at.since(cx.time()),
+            expiry: write.expiry,
         };
         cx.send(node, Message::Forward(request));
     }

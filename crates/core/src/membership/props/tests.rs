@@ -34,6 +34,7 @@ impl Arbitrary for Props {
             hll_precision: small(g),
             write_once: Option::arbitrary(g),
             others: Vec::<(u8, u8)>::arbitrary(g).into_iter().map(|(a, b)| (vec![a % 4], vec![b])).collect(),
+            ttl: None,
         }
     }
 }

@@ -30,6 +30,8 @@ impl Record {
                 (dot, past, self.time_of(write, policy), value.clone())
             }
             WriteContent::Changed(mutation) => {
+                // The change must not give a new life to a value that has expired, but is still stored.
+                self.siblings = self.siblings.expired(write.written_at);
                 let held = MergedValue::of(&self.siblings, mutation.op.kind());
                 // If the record keeps a version of its own actor that the change does not replace, the new actor must
                 // start: a past cannot contain a later dot of an actor without containing the earlier ones.
@@ -46,7 +48,7 @@ impl Record {
             }
         };
         self.last_dot = Some(dot);
-        let version = Version { dot, past, request: write.request, written_at, value };
+        let version = Version { dot, past, request: write.request, written_at, value, expiry: write.expiry };
         let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
         let before = core::mem::replace(&mut self.siblings, state);
         // A version that wins by its time takes in the pasts of the losers. An older winner is not pruned again, because the

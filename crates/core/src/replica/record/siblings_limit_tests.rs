@@ -11,7 +11,7 @@ use super::*;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::replica::Write;
 use crate::time::WallTime;
-use crate::version::{Actor, Context, Policy, SIBLINGS_MAX, Siblings, Value};
+use crate::version::{Actor, Context, Expiry, Policy, SIBLINGS_MAX, Siblings, Value};
 
 const LIMIT: u64 = 100;
 
@@ -32,6 +32,7 @@ impl Store {
             context,
             value: Value::Data(vec![0; bytes.into()].into()).into(),
             written_at: WallTime(0),
+            expiry: Expiry::NEVER,
         };
         let coordinate = Update::Coordinate {
             write: Arc::new(write),

@@ -1,7 +1,7 @@
 use super::*;
 use crate::datatype::{Kind, MergedValue, Op, SetOp, State};
 use crate::id::StoreId;
-use crate::version::{Actor, Policy};
+use crate::version::{Actor, Expiry, Policy};
 use alloc::vec;
 use bytes::Bytes;
 
@@ -34,6 +34,7 @@ fn put_with_earlier_dot(request: u128, context: Context, mint: u64, made: Option
         context,
         value: Value::Tombstone.into(),
         written_at: WallTime(0),
+        expiry: Expiry::NEVER,
     };
     let policy = Policy::KeepSiblings;
     let mint = actor(mint);
@@ -196,6 +197,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
             context: siblings.context(),
             value: Value::Tombstone.into(),
             written_at: WallTime(0),
+            expiry: Expiry::NEVER,
         };
         let mint = actor(turn as u64);
         let (policy, owed) = (Policy::KeepSiblings, None);
@@ -233,7 +235,13 @@ fn check_that_elements_stay_deleted_after(last: Value) {
     let mut coordinate = |record: &Record, value: WriteContent, context: Context| {
         next += 1;
         let copy = Record { last_dot: None, ..record.clone() };
-        let write = Write { request: RequestId(next), context, value, written_at: WallTime(0) };
+        let write = Write {
+            request: RequestId(next),
+            context,
+            value,
+            written_at: WallTime(0),
+            expiry: Expiry::NEVER,
+        };
         let put = Update::Coordinate {
             write: Arc::new(write),
             made: None,
@@ -274,7 +282,13 @@ fn pasts_stay_short_under_last_write_wins() {
     let (mut coordinator, mut replica) = (None, None);
     for number in 1..=300 {
         let (request, written_at) = (RequestId(number.into()), WallTime(number));
-        let write = Write { request, context: Context::EMPTY, value: Value::Tombstone.into(), written_at };
+        let write = Write {
+            request,
+            context: Context::EMPTY,
+            value: Value::Tombstone.into(),
+            written_at,
+            expiry: Expiry::NEVER,
+        };
         let (policy, owed) = (Policy::LastWriteWins, None);
         let put = Update::Coordinate {
             write: Arc::new(write),

@@ -9,6 +9,7 @@ use super::{Record, Write};
 use crate::datatype::Refusal;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
+use crate::time::WallTime;
 use crate::version::{Actor, Digest, Dot, Policy, Siblings};
 
 /// A change to one record. Every update is idempotent, except that `Coordinate` issues a dot, once for each request.
@@ -57,6 +58,8 @@ pub enum Update {
     /// `siblings_bytes_max`, and more than before, or more than [`SIBLINGS_MAX`](crate::version::SIBLINGS_MAX) siblings, and more than before. For a
     /// change of a data type, `siblings_bytes_max` limits the size of the resulting value instead.
     CoordinateWithin { siblings_bytes_max: u64, coordinate: Box<Update> },
+    /// The store must replace the values of the existing record that have expired at `now` with their tombstones.
+    Expire { now: WallTime, policy: Policy },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -103,7 +106,8 @@ impl Update {
             | Self::Redirect { .. }
             | Self::Confirm
             | Self::Drop { .. }
-            | Self::Settle { .. } => 0,
+            | Self::Settle { .. }
+            | Self::Expire { .. } => 0,
         }
     }
 
@@ -136,8 +140,7 @@ impl Update {
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Merge { siblings, owed: hint_home, policy } => {
-                record.siblings =
-                    record.siblings.merge(siblings, *policy).without_values_behind_tombstone(*policy);
+                record.merge(siblings, *policy);
                 homes_added = record.add_hints(*hint_home);
             }
             Self::Owe { home } if stored.is_some() => homes_added = record.add_hints([*home]),
@@ -156,12 +159,16 @@ impl Update {
                 record.delete_hint(*home, *delivered);
                 is_kept = !record.hints.is_empty() || *after_last_hint == LastHintAction::KeepRecord;
             }
-            Self::Owe { .. } | Self::Redirect { .. } | Self::Drop { .. } | Self::Settle { .. } => {
+            Self::Expire { now, policy } if stored.is_some() => record.expire(*now, *policy),
+            Self::Owe { .. }
+            | Self::Redirect { .. }
+            | Self::Drop { .. }
+            | Self::Settle { .. }
+            | Self::Expire { .. } => {
                 return Err(UpdateError::NotFound);
             }
             Self::Salvage { siblings, policy } => {
-                record.siblings =
-                    record.siblings.merge(siblings, *policy).without_values_behind_tombstone(*policy);
+                record.merge(siblings, *policy);
                 is_kept = record != Record::default();
             }
             Self::CoordinateWithin { siblings_bytes_max, coordinate } => {

@@ -1,5 +1,6 @@
 use super::*;
 use crate::id::{NodeId, StoreId};
+use crate::version::Expiry;
 
 const A: Actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
 const B: Actor = Actor { node: NodeId(2), store: StoreId(1), boot: 1, sequence: 1 };
@@ -14,6 +15,7 @@ fn write(actor: Actor, counter: u64, written_at: u64, seen: &[Dot]) -> Version {
         request: RequestId(u128::from(counter) << 64 | u128::from(actor.node.0)),
         written_at: WallTime(written_at),
         value: Value::Data(Bytes::from_static(b"milk")),
+        expiry: Expiry::NEVER,
     }
 }
 

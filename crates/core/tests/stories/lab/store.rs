@@ -47,6 +47,7 @@ impl TestCluster {
                 let fits = |_: &Key, record: &Record| !record.siblings.is_found() && record.hints.is_empty();
                 StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
             }
+            StorageOp::ScanExpired { .. } => unreachable!("no story sets `expiry_interval`"),
             StorageOp::Scan { scan } => {
                 let result = if failed { Err(StorageError::Failed) } else { Ok(scan_disk(disk, &scan)) };
                 StorageCompletion::Found { ticket, result }

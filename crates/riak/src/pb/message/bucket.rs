@@ -169,6 +169,8 @@ pub struct RpbBucketProps {
     pub write_once: Option<bool>,
     #[prost(uint32, optional, tag = "29")]
     pub hll_precision: Option<u32>,
+    #[prost(uint32, optional, tag = "1001")]
+    pub ttl: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]

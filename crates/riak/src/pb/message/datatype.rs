@@ -191,6 +191,8 @@ pub struct DtUpdateReq {
     pub node_confirms: Option<u32>,
     #[prost(bytes = "bytes", optional, tag = "1000")]
     pub request_id: Option<Bytes>,
+    #[prost(uint32, optional, tag = "1001")]
+    pub ttl: Option<u32>,
 }
 
 /// Only one field is set.

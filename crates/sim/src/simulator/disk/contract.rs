@@ -11,7 +11,7 @@ use cartwheel_core::replica::{Update, Write};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Policy, Value};
+use cartwheel_core::version::{Actor, Context, Expiry, Policy, Value};
 use cartwheel_store::{Identity, Step, Store, StoreHandle, Worker};
 use tempfile::TempDir;
 
@@ -99,6 +99,7 @@ fn put_as(request: u64, key: Key, value: Value, owed: Option<NodeId>) -> Storage
         context: Context::EMPTY,
         value: value.into(),
         written_at: WallTime(1),
+        expiry: Expiry::NEVER,
     };
     let update = Update::Coordinate {
         write: Arc::new(write),

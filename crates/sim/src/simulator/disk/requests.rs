@@ -15,6 +15,7 @@ use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{
     HINT_PAGE_BYTES_MAX, Page, RecordSummary, StorageCompletion, StorageError, StorageOp, Ticket,
 };
+use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Digest, Siblings, Value, Version};
 use cartwheel_wire::encode_record;
 use cartwheel_wire::limits::{KEYS_PER_STEP_MAX, SIBLINGS_MAX};
@@ -93,6 +94,9 @@ impl Disk {
             StorageOp::ScanTombstones { after, limit } => {
                 let result = attempt(fails, || self.scan_tombstones(after.as_ref(), limit));
                 StorageCompletion::Page { ticket, result }
+            }
+            StorageOp::ScanExpired { now, limit } => {
+                StorageCompletion::Page { ticket, result: attempt(fails, || self.scan_expired(now, limit)) }
             }
             StorageOp::Occupied => {
                 StorageCompletion::Occupied { ticket, result: attempt(fails, || self.occupied()) }
@@ -244,6 +248,13 @@ impl Disk {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let keys = self.tombstones.range((start, Bound::Unbounded));
         self.page(keys.filter_map(|key| Some((key, self.records.get(key)?))), limit)
+    }
+
+    pub fn scan_expired(&self, now: WallTime, limit: u32) -> Page {
+        let due = self.records.iter().filter(|(_, record)| record.siblings.next_expiry().is_due(now));
+        let mut due: Vec<_> = due.collect();
+        due.sort_by_key(|(key, record)| (record.siblings.next_expiry(), *key));
+        self.page(due.into_iter(), limit)
     }
 
     fn name(&self, key: &Key) -> Result<RecordSummary, StorageError> {

@@ -113,7 +113,22 @@ impl Oracle {
             |lost| self.destroyed.contains(&lost).then(|| "is gone: faults destroyed all its copies".into());
         let cause = |lost| self.version_drops.explain(lost).or_else(|| destroyed(lost));
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-        check_history(history, copies, &Explanations { cause: &cause, may_return: &may_return })
+        // The tombstone of an expired value may be reaped, like that of a delete.
+        let with_expired = (!self.expiry.expired.is_empty()).then(|| {
+            let mut all = History::default();
+            for write in history.writes() {
+                all.record(Operation {
+                    deletes: write.deletes || self.expiry.expired.contains(&write.id),
+                    ..write.clone()
+                });
+            }
+            all
+        });
+        check_history(
+            with_expired.as_ref().unwrap_or(history),
+            copies,
+            &Explanations { cause: &cause, may_return: &may_return },
+        )
     }
 
     /// Checks the final state of the run, and adds the violations in `verdict` to the findings.

@@ -25,6 +25,7 @@ impl Oracle {
         let is_remembered = |write: &_| !truth.is_forgotten(*write);
         self.requests.retain(|write, _| is_remembered(write));
         self.destroyed.retain(is_remembered);
+        self.expiry.retain(is_remembered);
         self.siblings.retain(is_remembered);
         self.version_drops.retain(is_remembered);
         self.hints_suffice.retain(is_remembered);

@@ -5,6 +5,8 @@
 //! bucket got more homes, its old keys may exist only on their first homes. The listing must contain these keys if it
 //! could ask the first homes. If a fault took something from a disk without the node's notice, the oracle no longer
 //! demands the lost keys.
+//!
+//! A key need not be listed if it has expired by any clock, and must not if it had expired by all clocks when the listing began.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +15,7 @@ use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Entry
 use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::version::{Policy, Siblings};
 
+use super::expiry::ExpiryOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::scenario::Scenario;
 
@@ -21,6 +24,7 @@ pub struct ListingOracle {
     running: BTreeMap<(NodeId, CallId), ActiveListing>,
     /// The coordinator of a listing waits at least this long for a node, before it asks another one instead.
     patience_ns: u64,
+    has_expiry: bool,
 }
 
 #[derive(Debug)]
@@ -36,13 +40,16 @@ struct ActiveListing {
     permitted: BTreeSet<Key>,
     /// The latest version of these keys was a tombstone on some disk. A bucket with one value need not list them.
     hidden: BTreeSet<Key>,
+    /// All states with a value that disks have held since the listing began. `None`: nothing expires in this scenario.
+    states: Option<Vec<(Key, Siblings)>>,
     returned: Vec<Entry>,
 }
 
 impl ListingOracle {
     pub fn new(scenario: &Scenario) -> Self {
         // The coordinator waits for five timeouts, but by its own clock, which may be fast.
-        Self { patience_ns: 3 * scenario.cluster.replica_timeout.ns(), ..Self::default() }
+        let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
+        Self { patience_ns, has_expiry: scenario.expiry.is_some(), ..Self::default() }
     }
 
     pub fn on_request(
@@ -65,6 +72,7 @@ impl ListingOracle {
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
                 let running = ActiveListing {
+                    states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
                     query,
                     began_ns: snapshot.at_ns,
@@ -85,6 +93,7 @@ impl ListingOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         reply: &CoverageReply,
+        expiry: &ExpiryOracle,
         findings: &mut Findings,
     ) {
         let Some(running) = self.running.get_mut(&(node, reply.call)) else { return };
@@ -98,6 +107,9 @@ impl ListingOracle {
         for key in running.hidden.iter().filter(|key| findings.one_value.period(key).is_some()) {
             running.required.remove(key);
             running.required_of_first_homes.remove(key);
+        }
+        if *is_last {
+            running.allow_for_expiry(expiry, findings);
         }
         let mut broken = |what: &str| {
             findings.add(Promise::ListingTruth, || {
@@ -123,6 +135,7 @@ impl ListingOracle {
             }
             if state().is_found() {
                 running.permitted.insert(key.clone());
+                running.states.iter_mut().for_each(|states| states.push((key.clone(), state().clone())));
             } else {
                 running.required.remove(key);
                 running.required_of_first_homes.remove(key);
@@ -140,6 +153,10 @@ impl ListingOracle {
             let there =
                 disk.keys().filter(|key| matches_query(&running.query, key) && disk.read(key).is_found());
             running.permitted.extend(there.cloned());
+            running
+                .states
+                .iter_mut()
+                .for_each(|states| states.extend(states_of(snapshot, &running.permitted)));
         }
     }
 
@@ -155,6 +172,20 @@ impl ListingOracle {
 }
 
 impl ActiveListing {
+    fn allow_for_expiry(&mut self, expiry: &ExpiryOracle, findings: &Findings) {
+        let Some(states) = &self.states else { return };
+        let earliest = expiry.earliest_wall(self.began_ns);
+        let lasting = states.iter().filter(|(_, state)| state.expired(earliest).is_found());
+        self.permitted = lasting.map(|(key, _)| key.clone()).collect();
+        for (key, state) in states {
+            let state = state.expired(expiry.latest_wall);
+            if !state.is_found() || (is_hidden(&state) && findings.one_value.period(key).is_some()) {
+                self.required.remove(key);
+                self.required_of_first_homes.remove(key);
+            }
+        }
+    }
+
     /// `asks_first_homes` is true if no first home can have timed out.
     fn check(&self, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
         let returned: BTreeSet<&[u8]> = self.returned.iter().map(|entry| &entry.key[..]).collect();
@@ -172,9 +203,21 @@ impl ActiveListing {
         }
         let permitted: BTreeSet<&[u8]> = self.permitted.iter().map(name).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
-            broken(&format!("has {}, which no disk held", unexpected.escape_ascii()));
+            broken(&format!(
+                "has {}, which no disk held{}",
+                unexpected.escape_ascii(),
+                if self.states.is_some() { ", or which had expired" } else { "" }
+            ));
         }
     }
+}
+
+/// Returns the states of `keys` that have a value, on all disks, now or after a crash.
+fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, Siblings)> {
+    let disks = snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
+    let states =
+        disks.flat_map(|disk| keys.iter().flat_map(|key| [(key, disk.read(key)), (key, disk.durable(key))]));
+    states.filter(|(_, state)| state.is_found()).map(|(key, state)| (key.clone(), state.clone())).collect()
 }
 
 /// Returns the stored keys of `query` that have a value on a disk of the cluster, now or after a crash.

@@ -5,7 +5,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::ring::Ring;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version};
+use cartwheel_core::version::{Actor, Dot, Expiry, Siblings, Value, Version};
 
 use super::{ClusterSnapshot, Rings};
 use crate::scenario::{NetworkSpec, Sites};
@@ -23,7 +23,14 @@ pub fn dot(node: u64, counter: u64) -> Dot {
 
 pub fn version(dot: Dot, past: &[Dot], request: u128) -> Version {
     let past = past.iter().copied().collect();
-    Version { dot, past, request: RequestId(request), written_at: WallTime(0), value: Value::Tombstone }
+    Version {
+        dot,
+        past,
+        request: RequestId(request),
+        written_at: WallTime(0),
+        value: Value::Tombstone,
+        expiry: Expiry::NEVER,
+    }
 }
 
 pub fn siblings(versions: &[Version]) -> Siblings {

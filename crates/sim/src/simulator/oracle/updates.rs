@@ -61,6 +61,13 @@ impl Oracle {
             }
             Update::Drop { .. } => self.on_drop(snapshot, Removal { node: name(node), key, state: before }),
             Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
+            Update::Expire { .. } => self.version_drops.record(
+                snapshot.truth,
+                (snapshot.at_ns, node + 1),
+                before,
+                &[],
+                &change.siblings,
+            ),
         }
         if self.findings.one_value.period(key).is_some() {
             let incoming_writes =
@@ -78,6 +85,7 @@ impl Oracle {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
         };
         let states = (before, &change.siblings);
+        self.expiry.on_update((snapshot, name(node)), key, states, &mut self.findings);
         self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);
     }
 
@@ -120,6 +128,7 @@ impl Oracle {
         let id = snapshot.truth.of_request(request);
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
+            self.expiry.on_dot_issued(snapshot.at_ns, id, write, &mut self.findings);
         }
         let keeps_one_value = self.findings.one_value.period(key).is_some();
         let is_forgotten = |since_ns| {
@@ -133,9 +142,14 @@ impl Oracle {
         let version = change.siblings.versions().iter().find(|version| version.dot == dot);
         let past = write.context.0.clone();
         let raw = match (&write.value, version) {
-            (WriteContent::Value(value), _) => {
-                Version { dot, past, request, written_at: write.written_at, value: value.clone() }
-            }
+            (WriteContent::Value(value), _) => Version {
+                dot,
+                past,
+                request,
+                written_at: write.written_at,
+                value: value.clone(),
+                expiry: write.expiry,
+            },
             // A change of a data type replaces the value that the coordinator holds, even an unseen one.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, dot);

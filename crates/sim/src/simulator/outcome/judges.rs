@@ -45,6 +45,7 @@ impl Simulator<'_> {
         observations.destroyed = self.oracle.destroyed_writes(&self.clients);
         observations.forgotten = self.oracle.siblings.forgotten().clone();
         observations.revived = self.oracle.siblings.revived.clone();
+        observations.expired = self.oracle.expiry.expired.clone();
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.undone_periods();
         observations.delays = self.delays();

@@ -3,6 +3,7 @@
 
 mod bucket_replicas;
 mod damage;
+mod expiry;
 mod listings;
 mod old_copies;
 mod one_value;
@@ -84,6 +85,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
     requests::draw(stream, &mut scenario);
     places::draw(stream, &mut scenario);
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
+    expiry::draw(&mut Streams::new(seed).stream(Component::Expiry), &mut scenario);
     scenario
 }
 
@@ -116,6 +118,7 @@ fn without_faults(stream: &mut Stream) -> Scenario {
         expect: ExpectSpec::default(),
         museum: None,
         listing: None,
+        expiry: None,
         flaw: None,
         custom_read_policy: None,
         cluster,

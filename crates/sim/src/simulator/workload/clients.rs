@@ -18,7 +18,8 @@ use super::removals::Removals;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
 use crate::scenario::{
-    Counter, KindSpec, RequestSpec, Scenario, Sites, Span, UnusualVisit, VisitAction, VisitSpec, WorkloadSpec,
+    Counter, ExpirySpec, KindSpec, RequestSpec, Scenario, Sites, Span, UnusualVisit, VisitAction, VisitSpec,
+    WorkloadSpec,
 };
 use crate::simulator::streams::{Component, Streams};
 use crate::views::report::{Measurements, Requests};
@@ -34,6 +35,7 @@ pub struct Clients {
     pub(super) spec: WorkloadSpec,
     pub(super) nodes: usize,
     pub(super) sites: Sites,
+    expiry: ExpirySpec,
     /// The scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
@@ -62,7 +64,8 @@ impl Clients {
     /// Creates the clients of `scenario`, in their zones.
     pub fn of(scenario: &Scenario, streams: Streams) -> Self {
         let nodes = scenario.cluster.nodes as usize;
-        Self { sites: scenario.sites(), ..Self::new(&scenario.workload, &scenario.visit, nodes, streams) }
+        let (sites, expiry) = (scenario.sites(), scenario.expiry.clone().unwrap_or_default());
+        Self { sites, expiry, ..Self::new(&scenario.workload, &scenario.visit, nodes, streams) }
     }
 
     /// If `script` is empty, the clients make random visits.
@@ -106,6 +109,7 @@ impl Clients {
             nodes,
             scripted: !script.is_empty(),
             sites: Sites::default(),
+            expiry: ExpirySpec::default(),
             finished_visits: Vec::new(),
             forgets_visits: false,
             removals: Removals::default(),
@@ -404,7 +408,7 @@ impl Clients {
             Action::Writing(write) => ClientOp::Put {
                 context: write.seen.context.clone(),
                 value: write.value.clone(),
-                options: write_options,
+                options: WriteOptions { ttl: self.expiry.ttl_of(write.id.0), ..write_options },
             },
             Action::Changing { op, context } => {
                 ClientOp::Update { op: op.clone(), context: context.clone(), options: write_options }

@@ -167,6 +167,7 @@ fn action(update: &Update, truth: &Truth) -> String {
         Update::Redirect { home, to } => {
             format!("replaces the hint for {home} by hints for [{}]", join(to, " "))
         }
+        Update::Expire { .. } => "deletes what has expired".into(),
         Update::Confirm => "confirms".into(),
         Update::Drop { .. } => "drops it".into(),
         Update::Settle { home, .. } => format!("deletes the hint for {home}"),

@@ -65,6 +65,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
         Update::Merge { .. } => "merge",
         Update::Owe { .. } => "store_hint",
         Update::Redirect { .. } => "redirect_hint",
+        Update::Expire { .. } => "expire",
         Update::Confirm => "confirm",
         Update::Drop { .. } => "drop",
         Update::Settle { .. } => "delete_hint",

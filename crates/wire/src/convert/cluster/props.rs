@@ -1,6 +1,8 @@
 use bytes::Bytes;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, Register};
+use cartwheel_core::membership::{
+    Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, Register, UnknownProps,
+};
 use cartwheel_core::{Key, Quorum};
 
 use crate::convert::{Wire, decode_list, out_of_range, required};
@@ -18,7 +20,7 @@ convert! {
             datatype, hll_precision: "props.hll_precision", write_once
         ] {Props {
             n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, allow_mult, last_write_wins,
-            datatype, hll_precision, write_once, others,
+            datatype, hll_precision, write_once, ttl, others,
         }} = {WrittenProps {
             bucket_type, bucket, count, by,
             n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, allow_mult, last_write_wins,
@@ -27,12 +29,14 @@ convert! {
         encode {
             let (bucket_type, bucket, count, by) = (None, Bytes::new(), 0, 0);
             let other = |(name, value): (&[u8], &[u8])| OpaqueProperty { name: copy(name), value: copy(value) };
+            let others = Props { ttl: *ttl, others: others.clone(), ..Props::default() }.encoded_others();
             let others = (!others.is_empty()).then(|| others.iter().map(other).collect());
         }
         decode {
             _ = (bucket_type, bucket, count, by);
             let other = |OpaqueProperty { name, value }| Ok((name.into(), value.into()));
-            let others = decode_list("properties that are only kept", others.unwrap_or_default(), other)?;
+            let mut others: UnknownProps = decode_list("properties that are only kept", others.unwrap_or_default(), other)?;
+            let ttl = others.take_ttl();
         }
     }
 }

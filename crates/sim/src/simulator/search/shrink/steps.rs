@@ -498,7 +498,7 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
 
 pub(super) fn reset_settings(search: &mut Search<'_>) {
     let usual = ClusterSpec::of(search.best.cluster.nodes);
-    let settings: [&dyn Fn(&mut Scenario); 24] = [
+    let settings: [&dyn Fn(&mut Scenario); 25] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
@@ -518,6 +518,7 @@ pub(super) fn reset_settings(search: &mut Search<'_>) {
         },
         &|scenario| scenario.rest = Span::default(),
         &|scenario| scenario.listing = None,
+        &|scenario| scenario.expiry = None,
         &|scenario| scenario.workload.requests = RequestMix::default(),
         &|scenario| {
             let ClusterSpec { anti_entropy, read_repair, hints, .. } = usual;

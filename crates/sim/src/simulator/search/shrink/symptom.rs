@@ -24,7 +24,7 @@ impl Symptom {
     fn all() -> Vec<Self> {
         let mut all = vec![Self::LostWrite];
         all.extend(Promise::ALL.map(Self::Broken));
-        all.extend([Promise::Merged, Promise::NoUndo].map(Self::Broken));
+        all.extend([Promise::Merged, Promise::NoUndo, Promise::Expires].map(Self::Broken));
         all.extend(Guarantee::ALL.map(Self::Guarantee));
         all.extend([Self::Diverged, Self::HintsLeft, Self::Unfinished]);
         all

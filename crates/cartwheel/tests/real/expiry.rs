@@ -1,0 +1,64 @@
+//! Tests times to live over HTTP.
+
+use crate::cluster::{Cluster, wait_until};
+use crate::http::{get, put, send};
+
+const JSON: &[(&str, &str)] = &[("Content-Type", "application/json")];
+
+#[test]
+fn expired_values_leave_gets_listings_indexes_and_disks_and_all_others_stay() {
+    let mut cluster = Cluster::of_three_with(&["request_timeout_ms = 2000", "reap_after_ms = 2000"]);
+    let (first, last) = (cluster.http(0), cluster.http(2));
+    let set = send(first, "PUT", "/buckets/b/props", JSON, r#"{"props":{"ttl":2}}"#).expect("answered");
+    assert_eq!(set.status, 204);
+    let write = |key: &str, query: &str, value: &str| {
+        let headers = [("Content-Type", "text/plain"), ("x-riak-index-v_bin", value)];
+        let path = format!("/buckets/b/keys/{key}?w=all&returnbody=true{query}");
+        send(first, "PUT", &path, &headers, value).expect("answered")
+    };
+    assert_eq!(write("kept", "&ttl=0", "long").header("x-cartwheel-expires"), None);
+    assert!(write("both", "&ttl=86400", "long").header("x-cartwheel-expires").is_some());
+    // The same coordinator writes this sibling, so a tombstone with a new dot would take the other one along.
+    assert!([200, 300].contains(&write("both", "", "short").status));
+    write("gone", "", "short");
+    cluster.nodes[2].kill();
+    cluster.nodes[2].start();
+
+    wait_until("the value has expired", || {
+        get(last, "/buckets/b/keys/gone").is_ok_and(|it| it.status == 404)
+    });
+    let keys = |path: &str| {
+        let listed: serde_json::Value =
+            serde_json::from_str(&get(last, path).expect("answered").body).expect("JSON");
+        let mut keys: Vec<String> = serde_json::from_value(listed["keys"].clone()).expect("keys");
+        keys.sort();
+        keys
+    };
+    assert_eq!(keys("/buckets/b/keys?keys=true"), ["both", "kept"]);
+    assert_eq!(keys("/buckets/b/index/v_bin/long"), ["both", "kept"]);
+    assert_eq!(keys("/buckets/b/index/v_bin/short"), [""; 0]);
+    wait_until("all homes have reaped the key", || {
+        cluster.nodes.iter().all(|node| node.count("tombstones_reaped") == 1)
+    });
+    for key in ["both", "kept"] {
+        let found = get(last, &format!("/buckets/b/keys/{key}?r=all")).expect("answered");
+        assert_eq!((found.status, found.body.as_str()), (200, "long"), "{key}");
+    }
+}
+
+#[test]
+fn a_time_to_live_that_is_no_number_of_seconds_is_refused() {
+    let cluster = Cluster::of_three();
+    let http = cluster.http(0);
+    for ttl in ["-1", "1.5", "4294967296", "true"] {
+        let write = put(http, &format!("/buckets/b/keys/k?ttl={ttl}"), None, "v").expect("answered");
+        let props = format!(r#"{{"props":{{"ttl":{ttl}}}}}"#);
+        for response in [write, send(http, "PUT", "/buckets/b/props", JSON, &props).expect("answered")] {
+            assert!(
+                response.status == 400 && response.body.contains("whole number of seconds"),
+                "{response:?}"
+            );
+        }
+    }
+    assert_eq!(get(http, "/buckets/b/keys/k").expect("answered").status, 404);
+}

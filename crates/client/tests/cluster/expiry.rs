@@ -1,0 +1,36 @@
+use std::time::Duration;
+
+use cartwheel_client::testing::TestCluster;
+use cartwheel_client::{Props, Quorum};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+#[tokio::test]
+async fn a_write_expires_and_its_key_is_free_again() {
+    let cluster = TestCluster::start(3).await.expect("a cluster");
+    let locks = cluster.client().bucket("locks");
+    locks.put("k", "first").ttl(Duration::from_millis(1)).await.expect("written");
+    while locks.get("k").await.expect("read").is_found() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    locks.put("k", "second").if_none_match().ttl(Duration::from_secs(3_600)).await.expect("written");
+    let object = locks.get("k").await.expect("read");
+    let values: Vec<_> =
+        object.values().map(|it| (it.to_text().into_owned(), it.expires() > it.modified())).collect();
+    assert_eq!(values, [("second".to_owned(), true)]);
+}
+
+#[tokio::test]
+async fn a_counter_expires_by_its_bucket_type_and_begins_again() {
+    let cluster = TestCluster::start(3).await.expect("a cluster");
+    let props = Props { datatype: Some("counter".to_owned()), ttl: Some(1), ..Props::default() };
+    cluster.create_bucket_type("rates", &props).await.expect("a type");
+    let bucket = cluster.client().bucket_type("rates").bucket("b");
+    assert_eq!(bucket.props().await.expect("read").ttl, Some(1));
+    let mut counter = bucket.counter("k").w(Quorum::All);
+    counter.increment(5).store().await.expect("stored");
+    while counter.fetch().await.expect("read").is_some() {
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    assert_eq!(counter.ttl(Duration::ZERO).increment(2).store().await.expect("stored"), Some(&2));
+}

@@ -1,0 +1,71 @@
+//! Frees the space of expired values, by replacing them with [their tombstones](crate::version::Siblings::expired).
+//!
+//! Each node does this for its own records, and sends nothing. Reads do not wait for it, because they look at the clock
+//! themselves. The tombstones are then [reaped](super::reap) like all others.
+
+use crate::cx::Cx;
+use crate::deadlines::Timer;
+use crate::flaw::Flaw;
+use crate::pending_storage::Waiter;
+use crate::replica::Update;
+use crate::storage::{Page, StorageError, StorageOp};
+use crate::time::WallTime;
+
+/// The maximum number of records in one step.
+const BATCH_MAX: u32 = 64;
+
+/// At any time, the sweeper waits for its timer, for a page, or for the updates of that page.
+#[derive(Debug, Default)]
+pub(crate) struct Sweeper {
+    updates_waiting: usize,
+    /// The next step follows without a pause, because more records are due, and the store works.
+    has_more: bool,
+}
+
+impl Sweeper {
+    pub fn schedule(cx: &mut Cx) {
+        if let Some(interval) = cx.env.config.expiry_interval {
+            cx.arm(cx.time() + interval, Timer::Expiry);
+        }
+    }
+
+    pub fn on_timer(cx: &mut Cx) {
+        if cx.storage_has_room() {
+            cx.storage(StorageOp::ScanExpired { now: cx.now.wall, limit: BATCH_MAX }, Waiter::ExpiryScan);
+        } else {
+            Self::schedule(cx);
+        }
+    }
+
+    pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
+        let Ok(Page { records, next }) = result else { return Self::schedule(cx) };
+        self.has_more = next.is_some();
+        let now = if cx.has(Flaw::ExpiryTakesSiblings) { WallTime(u64::MAX) } else { cx.now.wall };
+        for (key, siblings) in records {
+            if cx.storage_has_room() {
+                cx.background_done(1);
+                cx.background_bytes(siblings.value_bytes());
+                let policy = cx.policy(&key);
+                cx.apply(key, Update::Expire { now, policy }, Waiter::Expiry);
+                self.updates_waiting += 1;
+            }
+        }
+        if self.updates_waiting == 0 {
+            Self::schedule(cx);
+        }
+    }
+
+    /// An update need not be durable: after a crash, the record is due again.
+    pub fn on_applied(&mut self, cx: &mut Cx, has_succeeded: bool) {
+        self.updates_waiting -= 1;
+        self.has_more &= has_succeeded;
+        match (self.updates_waiting, self.has_more) {
+            (0, true) => {
+                let start = cx.background(1);
+                cx.arm(start, Timer::Expiry);
+            }
+            (0, false) => Self::schedule(cx),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! Checks expiry on random histories, in which three replicas write, merge and expire, each whenever it likes.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use alloc::{format, vec};
+
+use bytes::Bytes;
+use quickcheck::quickcheck;
+
+use super::*;
+use crate::datatype::{MergedValue, Mutation, Op, SetOp, State};
+use crate::id::{NodeId, RequestId, StoreId};
+use crate::replica::{Record, Update, Write, WriteContent};
+use crate::version::{Actor, Context, Policy};
+
+/// Each step takes one microsecond.
+const STEPS_MAX: usize = 30;
+const DATA_TYPE_TTL_US: u64 = 6;
+
+type Steps = Vec<(u8, u8, u8)>;
+
+#[derive(Default)]
+struct History {
+    records: [Record; 3],
+    /// The step and the expiry of each write.
+    writes: Vec<(u64, Expiry)>,
+    now: WallTime,
+}
+
+impl History {
+    /// `write` returns the content and the expiry of the write of a step, given a random number.
+    fn play(steps: Steps, policy: Policy, write: impl Fn(u64, u8) -> (WriteContent, Expiry)) -> Self {
+        let mut history = Self::default();
+        for (step, (choice, at, random)) in (1..).zip(steps.into_iter().take(STEPS_MAX)) {
+            let (at, now) = (usize::from(at % 3), WallTime(step));
+            let other = history.records[usize::from(random % 3)].siblings.clone();
+            let update = match choice % 5 {
+                0 => Update::Expire { now, policy },
+                1 | 2 => Update::Merge { siblings: other, owed: None, policy },
+                kind => {
+                    let (value, expiry) = write(step, random);
+                    history.writes.push((step, expiry));
+                    let context = if kind == 3 { other.context() } else { Context::EMPTY };
+                    let write =
+                        Write { request: RequestId(step.into()), context, value, written_at: now, expiry };
+                    coordinate(write, at as u64, policy)
+                }
+            };
+            history.records[at] = update.apply(Some(&history.records[at])).unwrap().0.unwrap();
+            history.now = now;
+        }
+        history
+    }
+
+    fn of_plain_values(steps: Steps, policy: Policy) -> Self {
+        Self::play(steps, policy, |step, random| {
+            let expiry =
+                if random % 4 == 0 { Expiry::NEVER } else { Expiry(WallTime(step + u64::from(random % 11))) };
+            (Value::Data(name(step)).into(), expiry)
+        })
+    }
+
+    fn of_changes(steps: Steps, op: impl Fn(u64) -> Op) -> Self {
+        Self::play(steps, Policy::KeepSiblings, |step, _| {
+            let change = WriteContent::Changed(Arc::new(Mutation { op: op(step), context: None }));
+            (change, Expiry(WallTime(step + DATA_TYPE_TTL_US)))
+        })
+    }
+
+    fn read(&self, now: WallTime) -> Siblings {
+        let merge = |all: Siblings, record: &Record| all.merge(&record.siblings, Policy::KeepSiblings);
+        self.records.iter().fold(Siblings::default(), merge).expired(now)
+    }
+
+    fn unexpired(&self) -> impl Iterator<Item = u64> {
+        self.writes.iter().filter(|(_, expiry)| !expiry.is_due(self.now)).map(|(step, _)| *step)
+    }
+}
+
+fn coordinate(write: Write, node: u64, policy: Policy) -> Update {
+    let mint = Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: write.written_at.0 };
+    let (write, continuous_since, past_entries_max) = (Arc::new(write), 1, u32::MAX);
+    Update::Coordinate {
+        write,
+        made: None,
+        mint,
+        continuous_since,
+        past_entries_max,
+        owed: None,
+        policy,
+        flaw: None,
+    }
+}
+
+fn name(step: u64) -> Bytes {
+    format!("{step}").into()
+}
+
+quickcheck! {
+    fn only_values_whose_time_is_up_change_and_they_keep_their_dots_and_pasts(steps: Steps, now: u8) -> bool {
+        let now = WallTime(u64::from(now % 40));
+        let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
+        let expected = state.versions().iter().cloned().map(|version| match version.expiry.0 <= now {
+            true => Version { value: Value::Tombstone, ..version },
+            false => version,
+        });
+        expected.eq(state.expired(now).versions().iter().cloned()) && !state.expired(now).next_expiry().is_due(now)
+    }
+
+    /// So a write that the expired one had not seen survives, and one that it had replaced does not return.
+    fn it_does_not_matter_whether_a_replica_expires_before_or_after_a_merge(steps: Steps, now: u8, policy: u8) -> bool {
+        let policy = [Policy::KeepSiblings, Policy::OneValue, Policy::LastWriteWins][usize::from(policy % 3)];
+        let [a, b, _] = History::of_plain_values(steps, policy).records.map(|record| record.siblings);
+        let now = WallTime(u64::from(now % 40));
+        let after = a.merge(&b, policy).expired(now);
+        let befores = [a.expired(now).merge(&b, policy), b.merge(&a.expired(now), policy)];
+        befores.iter().all(|before| before.expired(now).is_same_set(&after))
+    }
+
+    fn an_expired_value_does_not_return_and_repairs_notice_a_copy_that_still_has_it(steps: Steps, now: u8) -> bool {
+        let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
+        let expired = state.expired(WallTime(u64::from(now % 40)));
+        let merged = [state.merge(&expired, Policy::KeepSiblings), expired.merge(&state, Policy::KeepSiblings)];
+        merged == [expired.clone(), expired.clone()]
+            && (state.digest() == expired.digest()) == (state == expired)
+            && state.is_same_set(&expired) == (state == expired)
+    }
+
+    fn a_copy_from_an_older_release_gets_its_expiry_back(steps: Steps) -> bool {
+        let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));
+        let old = state.map(|version| Version { expiry: Expiry::NEVER, ..version.clone() });
+        old.merge(&state, Policy::KeepSiblings) == state && (old.digest() == state.digest()) == (old == state)
+    }
+
+    fn a_set_keeps_each_element_for_its_time_and_goes_with_its_last_change(steps: Steps) -> bool {
+        let history = History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
+        let value = MergedValue::of_any(&history.read(history.now));
+        let has = |step| {
+            value.iter().any(|it| matches!(it.state(), State::Set(set) if set.elements().any(|it| *it == name(step))))
+        };
+        history.unexpired().all(has) && !history.read(WallTime(history.now.0 + DATA_TYPE_TTL_US)).is_found()
+    }
+
+    /// Each increment has two bits of its own, so the sum shows how often it counts.
+    fn a_counter_counts_each_increment_for_its_time_and_none_twice(steps: Steps) -> bool {
+        let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
+        let sum = match MergedValue::of_any(&history.read(history.now)).as_ref().map(|value| value.state()) {
+            Some(State::Counter(counter)) => i128::from(counter.value()),
+            _ => 0,
+        };
+        let all: i128 = history.writes.iter().map(|(step, _)| 1 << (2 * step)).sum();
+        history.unexpired().all(|step| sum & 1 << (2 * step) != 0) && sum & !all == 0
+    }
+}
+
+#[test]
+fn a_change_of_an_expired_counter_begins_at_zero() {
+    let mut steps = vec![(4, 0, 0), (4, 0, 0)];
+    steps.extend([(1, 1, 1); DATA_TYPE_TTL_US as usize]);
+    steps.push((4, 0, 0));
+    let history = History::of_changes(steps, |_| Op::Counter(1));
+    let value = MergedValue::of_any(&history.read(history.now)).unwrap();
+    assert!(matches!(value.state(), State::Counter(counter) if counter.value() == 1), "{value:?}");
+}

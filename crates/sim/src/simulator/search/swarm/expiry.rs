@@ -1,0 +1,31 @@
+//! Draws buckets and writes with a time to live.
+
+use super::pick;
+use crate::scenario::{ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Scenario, Span};
+use crate::simulator::streams::Stream;
+
+/// In one seed of six with plain values, these expire. In half of these seeds the clocks are exact, so that no error excuses a
+/// value that goes early or late.
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        return;
+    }
+    let bucket_ttl = pick(stream, &[0, 1, 1, 4]);
+    let count = stream.between((bucket_ttl == 0).into(), 3);
+    let write_ttls = (0..count).map(|_| pick(stream, &[0, 1, 1, 2, 5])).collect();
+    scenario.expiry = Some(ExpirySpec { bucket_ttl, write_ttls });
+    scenario.workload.requests.reuse_id = Probability::default();
+    // Values expire only if clients leave their keys alone for a while.
+    let keys = scenario.workload.keys;
+    scenario.workload.keys = keys.max(pick(stream, &[1, 40, 150]));
+    if stream.below(2) == 0 && keys <= 150 {
+        scenario.listing = Some(ListingSpec { every: Span::from_ms(stream.between(50, 400)) });
+    }
+    let has_exact_clocks = stream.below(2) == 0;
+    if has_exact_clocks {
+        scenario.clock = ClockSpec::default();
+    }
+    if let Some(nemesis) = &mut scenario.nemesis {
+        nemesis.clock_jump = if has_exact_clocks { 0 } else { pick(stream, &[0, 1, 3]) };
+    }
+}

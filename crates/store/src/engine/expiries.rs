@@ -1,0 +1,45 @@
+//! Finds the records with expired values. Each record with a value that expires has one entry in the index of listings, apart
+//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::storage::{Page, StorageError};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::Siblings;
+use cartwheel_wire::encode_key;
+
+use super::{Engine, decode_stored};
+use crate::database::{Keyspace, end_of_prefix};
+
+/// No entry of a listing begins like this, because a zero in a name is escaped.
+pub const PREFIX: &[u8] = &[0, 0];
+
+pub fn expiry_entry(key: &Key, siblings: &Siblings) -> Option<Bytes> {
+    let WallTime(time) = siblings.next_expiry().time()?;
+    Some([PREFIX, &time.to_be_bytes(), &encode_key(key)].concat().into())
+}
+
+/// Returns the disk key of the record, or `None` if `entry` is one of a listing.
+pub fn record_of_entry(entry: &[u8]) -> Option<&[u8]> {
+    entry.strip_prefix(PREFIX)?.get(size_of::<u64>()..)
+}
+
+impl Engine {
+    /// Returns the first page of the records with a value that has expired at `now`, beginning with the earliest.
+    pub fn scan_expired(&self, now: WallTime, limit: u32) -> Result<Page, StorageError> {
+        self.check_not_fenced()?;
+        let due = (Bound::Included(PREFIX.to_vec()), end_of_prefix(&[PREFIX, &now.0.to_be_bytes()].concat()));
+        let snapshot = self.db.snapshot();
+        let records = snapshot.range(Keyspace::Index, due).map(|entry| {
+            let (entry, _) = entry?;
+            let Some(disk_key) = record_of_entry(&entry) else { return Ok(None) };
+            Ok(snapshot
+                .get(Keyspace::Records, disk_key)?
+                .and_then(|encoded| decode_stored(disk_key, encoded)))
+        });
+        // An older release does not remove entries. So the record decides.
+        self.page(records, limit, |record| record.siblings.next_expiry().is_due(now))
+    }
+}

@@ -1,0 +1,35 @@
+//! Defines the value of an index entry, which says when listings find the entry.
+
+use bytes::Bytes;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::Expiry;
+
+/// The value of an entry that never expires, and only counts in buckets that show all versions.
+const HIDDEN: &[u8] = &[1];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Visibility {
+    /// The last of the versions that have the entry expires then.
+    pub of_any: Expiry,
+    /// The latest version of the key expires then. `None`: it does not have the entry.
+    pub of_latest: Option<Expiry>,
+}
+
+impl Visibility {
+    /// An entry without expiry has the same bytes as in releases that do not know expiry.
+    pub fn encode(self) -> Bytes {
+        match (self.of_any, self.of_latest) {
+            (Expiry::NEVER, Some(Expiry::NEVER)) => Bytes::new(),
+            (Expiry::NEVER, None) => Bytes::from_static(HIDDEN),
+            (any, latest) => [any].into_iter().chain(latest).flat_map(|it| it.0.0.to_be_bytes()).collect(),
+        }
+    }
+
+    pub fn decode(value: &[u8]) -> Self {
+        let mut times = value.as_chunks().0.iter().map(|time| Expiry(WallTime(u64::from_be_bytes(*time))));
+        match times.next() {
+            Some(of_any) => Self { of_any, of_latest: times.next() },
+            None => Self { of_any: Expiry::NEVER, of_latest: (value != HIDDEN).then_some(Expiry::NEVER) },
+        }
+    }
+}
