@@ -154,6 +154,8 @@ pub enum Counter {
     NRaises,
     /// An operator has cancelled a change.
     Cancellations,
+    /// A disk or a response showed a write as expired. Each write counts once.
+    ValuesExpired,
 }
 
 impl Counter {
