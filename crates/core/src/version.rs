@@ -10,6 +10,7 @@ mod dot;
 mod expiry;
 mod prune;
 mod siblings;
+mod undelete;
 mod vector;
 
 pub use context::Context;

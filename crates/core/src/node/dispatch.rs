@@ -150,6 +150,10 @@ impl Machines {
                 let expiry = Expiry::after(cx.now.wall, options.ttl.unwrap_or(props.ttl));
                 (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall, expiry }, options)
             }
+            ClientOp::Merge { siblings, options } => {
+                let needs = Needs::of_write(&options, &props)?;
+                return self.puts.merge(cx, (call, request), (key, siblings), needs, expires_at);
+            }
         };
         let needs = Needs::of_write(&options, &cx.effective_props(&key))?;
         let put = PutRequest {
