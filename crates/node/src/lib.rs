@@ -14,6 +14,7 @@ mod callers;
 mod client_api;
 mod client_connection;
 mod client_port;
+mod clocks;
 mod cluster;
 mod config;
 mod connection_limiter;
@@ -34,6 +35,7 @@ mod half_closed;
 mod handshake;
 mod http;
 mod ignored_props;
+mod inquiry;
 mod linger;
 mod listing;
 mod metrics;
@@ -42,8 +44,10 @@ mod peer;
 mod peer_listener;
 mod peers;
 mod planted_bugs;
+mod printable;
 mod rejections;
 mod reload;
+mod replicas;
 mod report;
 mod restore;
 mod roster;
@@ -51,7 +55,9 @@ mod runtime;
 mod saved_cluster;
 mod security;
 mod server;
+mod slow_requests;
 mod start;
+mod status_page;
 mod stop;
 mod tls;
 mod types;
@@ -59,6 +65,7 @@ mod web_origin;
 mod write_timeout;
 
 pub use cartwheel_store::{Novelty, VerifiedBackup, create_private_directory};
+pub use clocks::ClockReport;
 pub use cluster::{
     AdminAnswer, AdminError, BalanceReport, CancelRequest, ChangeKind, ChangeReport, ClusterReport,
     CommitRequest, MemberReport, MoveReport, PlanReport, RaiseRequest, RingReport, TransferReport,
@@ -71,9 +78,11 @@ pub use counters::Counters;
 pub use disk::{DiskReport, RoundReport, Rounds};
 pub use endpoint::Endpoint;
 pub use flight::FlightReport;
+pub use metrics::MemoryReport;
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
 pub use rejections::RejectionReport;
+pub use replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
@@ -82,6 +91,7 @@ pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport,
     hash_password,
 };
+pub use slow_requests::{SlowReport, SlowRequest, WaitReport};
 pub use start::{RunError, RunningNode, StartError, check_files, salvage, set_aside, start};
 pub use tls::{ByteStream, CallerTls, CertificateReport, Stream};
 pub use types::{TypeReport, TypeRequest};
