@@ -4,8 +4,8 @@
 mod admin;
 mod inquiries;
 mod listings;
-mod plans;
 mod own_props;
+mod plans;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -32,7 +32,6 @@ use crate::current_n::CurrentN;
 use crate::data::PropsLine;
 use crate::events::EventLog;
 use crate::flight::Flight;
-use crate::generation::next_name;
 use crate::inquiry::Directory;
 use crate::metrics::{Operation, outcome};
 use crate::peer_listener::PeerInput;
@@ -136,6 +135,8 @@ pub(crate) struct Server {
     pub current_n: CurrentN,
     /// The node started with nothing that it would lose if it joined as a new member.
     pub may_rejoin: bool,
+    /// The configuration lists no other node, and the log has not warned of that yet.
+    pub lists_only_itself: bool,
 }
 
 impl Server {
@@ -143,7 +144,7 @@ impl Server {
     /// store, so that the caller can close it.
     pub async fn run(mut self, mut inputs: Inputs) -> Result<StoreHandle, RunError> {
         self.execute_outputs();
-        self.stop_if_gone();
+        self.check_members();
         // The store's first completion reports how much data it has. It must be the first input, because the core
         // compares the messages of peers with it.
         for completion in inputs.completions.try_recv().unwrap_or_default() {
@@ -337,7 +338,7 @@ impl Server {
             Event::Alive { node } => self.peers.retry_now(*node),
             Event::MemberChanged { node, status } => {
                 self.peers.on_status(*node, *status);
-                self.stop_if_gone();
+                self.check_members();
             }
             Event::RingChanged { .. } => self.current_n.set(self.node.status().cluster().homes_per_key()),
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
@@ -345,13 +346,6 @@ impl Server {
             _ => {}
         }
         self.events.log(event, |node| self.peers.name(node));
-    }
-
-    fn stop_if_gone(&mut self) {
-        let status = self.node.status();
-        if self.may_rejoin && status.cluster().is_gone(NodeId::from_name(&self.about.node)) {
-            self.stop_reason = Some(RunError::Gone(next_name(status.cluster(), &self.about.node)));
-        }
     }
 
     /// Returns the preference list of `key`: its homes in order. Fallbacks replace the suspected homes.

@@ -402,6 +402,7 @@ fn server(
         node,
         current_n,
         may_rejoin,
+        lists_only_itself: settings.core.founders == [settings.core.node],
         flight,
         clock,
         now,

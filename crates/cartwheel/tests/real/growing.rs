@@ -62,10 +62,14 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
     cluster.nodes[0].kill();
     assert!(workload.assert_no_write_lost(&Vec::from_iter(&cluster.nodes[1..])) >= 90);
+    assert!(cluster.nodes[0].log().contains("would found another cluster"));
+    cluster.nodes[0].configure("test", &[("n2", cluster.nodes[1].peer)]);
+    cluster.nodes[0].lose_disk();
     cluster.nodes[0].start();
     wait_until("all three copies answer", || {
         get(cluster.http(0), "/buckets/b/keys/7?r=3&pr=3").is_ok_and(|it| it.status == 200)
     });
+    wait_until_ok("n1 has its copies again", || check_placement(&cluster, KEYS + 4));
 }
 
 #[test]

@@ -6,8 +6,25 @@ use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan};
 use super::Server;
 use crate::cluster::{AdminError, Names};
 use crate::contact::can_raise_n;
+use crate::generation::next_name;
+use crate::start::RunError;
 
 impl Server {
+    /// Compares the members with what this node's configuration says.
+    pub(super) fn check_members(&mut self) {
+        let status = self.node.status();
+        let cluster = status.cluster();
+        if self.may_rejoin && cluster.is_gone(status.node()) {
+            self.stop_reason = Some(RunError::Gone(next_name(cluster, &self.about.node)));
+        }
+        if self.lists_only_itself && cluster.active().count() > 1 {
+            self.lists_only_itself = false;
+            tracing::warn!(
+                "this node would found another cluster if it lost its disk; replace the [[member]] in its configuration with the other members"
+            );
+        }
+    }
+
     /// Every step of a change waits for every member. A removal is always allowed, because other removals may have to follow.
     pub(super) fn check_commit(&self, plan: &Plan, is_forced: bool) -> Result<(), AdminError> {
         let status = self.node.status();

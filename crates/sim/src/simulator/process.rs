@@ -218,7 +218,27 @@ pub(super) fn config(scenario: &Scenario, ring: Ring) -> Config {
 }
 
 impl Simulator<'_> {
+    /// The only founder would found another cluster on an empty disk. So an operator lists the other members in its place.
+    fn list_other_members(&mut self) {
+        let founder = self.processes[0].config.node;
+        let saved = self.processes.iter().filter_map(|process| process.disk.cluster.as_ref());
+        let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else { return };
+        let mut listed: Vec<NodeId> = latest.active().filter(|node| *node != founder).collect();
+        if listed.is_empty() {
+            listed.push(founder);
+        }
+        let config = &mut self.processes[0].config;
+        if listed != config.founders {
+            config.ring = Ring::new(&listed, config.ring.partitions(), 1)
+                .expect("the first ring had as many partitions");
+            config.founders = listed;
+        }
+    }
+
     pub(super) fn start(&mut self, node: u32) {
+        if node == 0 && self.scenario.cluster.nodes == 1 {
+            self.list_other_members();
+        }
         let process = &mut self.processes[node as usize];
         if process.disk.has_lost_data {
             let uncovered = process.disk.repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
