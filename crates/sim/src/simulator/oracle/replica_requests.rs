@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::version::Siblings;
+use cartwheel_core::version::{Siblings, Value, Version};
 
 /// The number of operations that are remembered for each node. Replies to older operations are not checked.
 const OPERATIONS_MAX: usize = 1 << 14;
@@ -77,7 +77,7 @@ impl ReplicaRequests {
         recent.any(|request| {
             request.acknowledged_by.contains(&from)
                 && request.key == *key
-                && request.state.as_ref() == Some(state)
+                && request.state.as_ref().is_some_and(|sent| is_shown_as(sent, state))
         })
     }
 
@@ -119,6 +119,14 @@ impl NodeRequests {
         self.first += excess as u64;
         self.requests.get_mut(at - excess)
     }
+}
+
+/// Checks whether `shown` is `sent`, apart from values that have expired in between.
+fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
+    let is_same = |(sent, shown): (&Version, &Version)| {
+        sent == shown || (shown.has_expired() && *shown == Version { value: Value::Tombstone, ..sent.clone() })
+    };
+    sent == shown || (sent.versions().len() == shown.versions().len() && sent.versions().iter().zip(shown.versions()).all(is_same))
 }
 
 #[cfg(test)]
