@@ -75,6 +75,7 @@ impl Story {
         }
         let text = match op {
             ClientOp::Get(_) => format!("reads {key}"),
+            ClientOp::Merge { .. } => format!("imports {key}"),
             ClientOp::Put { value: Value::Tombstone, .. } => format!("deletes {key}"),
             ClientOp::Put { value, context, .. } => {
                 let blindly = if *context == Context::EMPTY { " without a context" } else { "" };
@@ -83,7 +84,7 @@ impl Story {
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),
         };
         let (change, context) = match op {
-            ClientOp::Get(_) => (None, None),
+            ClientOp::Get(_) | ClientOp::Merge { .. } => (None, None),
             ClientOp::Put { value, context, .. } => {
                 (Some(format!("wrote {}", value_in_words(value))), Some(context.clone()))
             }
@@ -205,7 +206,9 @@ impl Line {
 fn options_in_words(op: &ClientOp) -> String {
     let (names, quorums, n, is_sloppy, is_conditional) = match op {
         ClientOp::Get(it) => (["r", "pr"], [Some(it.r), it.pr], it.n, it.sloppy, false),
-        ClientOp::Put { options: it, .. } | ClientOp::Update { options: it, .. } => {
+        ClientOp::Put { options: it, .. }
+        | ClientOp::Update { options: it, .. }
+        | ClientOp::Merge { options: it, .. } => {
             (["w", "pw"], [Some(it.w), it.pw], it.n, it.sloppy, it.condition.is_some())
         }
     };

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod client;
+pub mod members;
 mod ok_to_stop;
 pub mod show;
 mod transfers;
@@ -112,6 +113,9 @@ enum Command {
     Backup {
         /// The name under which the copy is stored in the directory for backups.
         name: String,
+        /// Back up every member, at the same time. The exit status is 1 unless all of them succeed.
+        #[arg(long)]
+        all: bool,
     },
 }
 
@@ -145,9 +149,14 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
         Command::Scrub => return upkeep::scrub(&client, json).await,
         Command::Compact => return upkeep::compact(&client, json).await,
         Command::Ring => return print_result(json, &client.cluster().await?, show::ring),
-        Command::Backup { name } => {
+        Command::Backup { name, all } => {
             client.response_timeout = BACKUP_TIMEOUT;
+            if all {
+                return members::back_up(&client, &name, json).await;
+            }
+            let bar = crate::output::spinner("copying");
             let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
+            drop(bar);
             return print_result(json, &copied, |BackupReport { path, records, bytes }| {
                 format!("copied {records} keys, {bytes} bytes, to {path} on the node's machine")
             });

@@ -5,6 +5,7 @@ mod bench;
 mod cert;
 mod cluster;
 mod config;
+mod data;
 mod data_file;
 mod dev;
 mod explore;
@@ -60,6 +61,8 @@ enum Command {
     Cluster(cluster::Args),
     /// Manage a cluster with the commands of `riak admin`.
     Admin(admin::Args),
+    #[command(flatten)]
+    Data(data::Command),
     /// Measure the performance of a cluster, or compare two clusters.
     Bench(Box<bench::Args>),
     /// Create certificates for nodes and clients.
@@ -135,6 +138,7 @@ fn main() -> ExitCode {
         Command::Dev(args) => dev::run(args),
         Command::Cluster(args) => cluster::run(args),
         Command::Admin(args) => admin::run(args),
+        Command::Data(command) => data::run(command),
         Command::Bench(args) => bench::run(&args),
         Command::Cert(command) => cert::run(command),
         Command::Security(security::Command::Hash) => security::hash(),

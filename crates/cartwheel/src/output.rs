@@ -86,6 +86,13 @@ pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {
     ProgressBar::with_draw_target(length, ProgressDrawTarget::stderr()).with_style(style)
 }
 
+/// Returns a line that shows `template` and the elapsed time, until it is dropped.
+pub fn spinner(template: &str) -> ProgressBar {
+    let bar = progress_bar(None, &format!("{{spinner}} {template} ({{elapsed}})"));
+    bar.enable_steady_tick(std::time::Duration::from_millis(200));
+    bar
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -106,6 +106,9 @@ pub enum ClientOp {
     /// them have not arrived at the coordinator yet, their content is removed when they arrive. `None`: the change
     /// removes what it finds on the coordinator.
     Update { op: Op, context: Option<Context>, options: WriteOptions },
+    /// A request to merge a whole state into the key, for an import. The versions keep their dots, so a repetition changes
+    /// nothing. The answer has no dot, and the condition in `options` has no effect.
+    Merge { siblings: Siblings, options: WriteOptions },
 }
 
 /// Any node can execute an operator's request, because gossip spreads the result.

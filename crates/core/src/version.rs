@@ -9,6 +9,7 @@ mod context;
 mod dot;
 mod prune;
 mod siblings;
+mod undelete;
 mod vector;
 
 pub use context::Context;

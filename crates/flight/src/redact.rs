@@ -31,6 +31,7 @@ pub(crate) fn redact_input(input: &Input) -> Input {
         Input::Client(request) => match &mut request.op {
             ClientOp::Put { value, .. } => *value = redact_value(value),
             ClientOp::Update { op, .. } => *op = op.with_values(&redact_element),
+            ClientOp::Merge { siblings, .. } => redact_siblings(siblings),
             ClientOp::Get(_) => {}
         },
         Input::Peer { message, .. } => redact_message(message),

@@ -108,7 +108,13 @@ impl ClientApi {
 
     /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
-        self.send_request(|answer| NodeRequest::Admin(op.into(), answer)).await?
+        let op = op.into();
+        let warning = if let OperatorOp::Core(op) = &op { crate::ignored_props::warning(op) } else { None };
+        let answer = self.send_request(|answer| NodeRequest::Admin(op, answer)).await??;
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
+        Ok(answer)
     }
 
     /// Returns the effective properties, or `None` if the bucket type does not exist.

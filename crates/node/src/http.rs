@@ -3,6 +3,7 @@
 
 mod admin;
 mod body;
+mod data;
 mod header_names;
 mod listings;
 mod pages;
@@ -30,6 +31,7 @@ use tokio::time::timeout;
 
 use crate::client_api::{ClientApi, new_request_id};
 use crate::client_connection::ClientConnection;
+use crate::cluster::AdminError;
 use crate::connection_limiter::{ConnectionState, EVICTED};
 use crate::half_closed::HalfClosedStream;
 use crate::linger::discard_input;
@@ -70,6 +72,12 @@ impl From<Response> for RequestFailure {
 impl From<Refusal> for RequestFailure {
     fn from(refusal: Refusal) -> Self {
         refused(&refusal).into()
+    }
+}
+
+impl From<AdminError> for RequestFailure {
+    fn from(refused: AdminError) -> Self {
+        admin::render(status_of(&refused), &refused).into()
     }
 }
 
@@ -212,6 +220,9 @@ impl ClientApi {
         origin: &Origin,
     ) -> Result<ApiResponse, RequestFailure> {
         web_pages::check(head, &origin.proof, &self.web_origins)?;
+        if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
+            return Ok(self.handle_data_request((head, path), body, principal, origin).await?.into());
+        }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             principal.authorize(&Access::to(Action::Administer))?;
             return Ok(self.handle_admin_request(head, path, body).await.into());

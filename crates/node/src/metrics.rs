@@ -44,7 +44,9 @@ impl Operation {
         match op {
             ClientOp::Get(_) => Self::Get,
             ClientOp::Put { value: Value::Tombstone, .. } => Self::Delete,
-            ClientOp::Put { value: Value::Data(_) | Value::DataType(_), .. } => Self::Put,
+            ClientOp::Put { value: Value::Data(_) | Value::DataType(_), .. } | ClientOp::Merge { .. } => {
+                Self::Put
+            }
             ClientOp::Update { .. } => Self::Update,
         }
     }

@@ -3,6 +3,7 @@
 
 mod admin;
 mod listings;
+mod own_props;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -25,6 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::cluster::{AdminError, ClusterReport};
 use crate::contact::Addresses;
 use crate::counters::CounterHistory;
+use crate::data::PropsLine;
 use crate::events::EventLog;
 use crate::flight::Flight;
 use crate::peer_listener::PeerInput;
@@ -79,6 +81,7 @@ pub(crate) enum NodeRequest {
     Props(Owner, oneshot::Sender<Result<Option<OwnerProps>, AdminError>>),
     Metadata(oneshot::Sender<Metadata>),
     Types(oneshot::Sender<Vec<TypeReport>>),
+    OwnProps(oneshot::Sender<Vec<PropsLine>>),
     List(ListingRequest),
 }
 
@@ -224,6 +227,7 @@ impl Server {
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),
             NodeRequest::Metadata(answer) => drop(answer.send(self.node.status().cluster().metadata.clone())),
             NodeRequest::Types(answer) => drop(answer.send(self.type_reports())),
+            NodeRequest::OwnProps(answer) => drop(answer.send(self.own_props())),
             NodeRequest::List(request) => self.on_listing_request(request),
         }
     }

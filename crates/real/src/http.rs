@@ -98,7 +98,9 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
             query.push(format!("sloppy_quorum={}", options.sloppy));
             (Method::GET, None, Bytes::new())
         }
-        ClientOp::Update { .. } => unreachable!("clients of real processes write plain values"),
+        ClientOp::Update { .. } | ClientOp::Merge { .. } => {
+            unreachable!("clients of real processes write plain values")
+        }
         ClientOp::Put { context, value, options } => {
             query.extend(quorum("w", Some(options.w)));
             query.extend(quorum("pw", options.pw));

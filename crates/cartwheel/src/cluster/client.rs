@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_http::{Connection, Error};
+use cartwheel_node::data::UserBytes;
 use cartwheel_node::{AdminAnswer, AdminError, CallerTls, ClusterReport, Stream};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::uri::Authority;
@@ -23,8 +24,12 @@ const HTTPS: &str = "https://";
 /// This default is longer than the time for which the node itself waits for its disk.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(35);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// A ring with 65,536 partitions fits.
-const RESPONSE_BYTES_MAX: usize = 16 << 20;
+/// The largest key fits, in a page of an export.
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
+/// A page needs several rounds of gets and puts, and each can wait for a slow node.
+const PAGE_TIMEOUT: Duration = Duration::from_mins(5);
+/// The pauses before a page is requested again, in seconds.
+const PAGE_PAUSES: [u64; 3] = [1, 2, 4];
 
 #[derive(Clone)]
 pub struct Client {
@@ -114,6 +119,23 @@ impl Client {
         self.decode(&self.send(Method::POST, path, to_json(body)).await?)
     }
 
+    /// Sends a request for a page of data, and repeats it a few times while the cluster is overloaded or misses a quorum.
+    pub async fn post_repeatable<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, String> {
+        let (client, body) = (Self { response_timeout: PAGE_TIMEOUT, ..self.clone() }, to_json(body));
+        let mut response = client.send(Method::POST, path, body.clone()).await?;
+        for pause in PAGE_PAUSES {
+            if response.status() == 503 {
+                tokio::time::sleep(Duration::from_secs(pause)).await;
+                response = client.send(Method::POST, path, body.clone()).await?;
+            }
+        }
+        self.decode(&response)
+    }
+
     /// Sends a request that the node can refuse. A refusal is not a failure: the inner result contains its message.
     pub async fn try_post(&self, path: &str, body: &impl Serialize) -> Result<Result<(), String>, String> {
         let response = self.send(Method::POST, path, to_json(body)).await?;
@@ -140,10 +162,31 @@ impl Client {
     }
 
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+        self.send_with(method, path, &[(CONTENT_TYPE.as_str(), "application/json")], body).await
+    }
+
+    pub async fn send_with(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, String> {
         let time_max = self.response_timeout;
-        let result = timeout(time_max, self.exchange(method, path, body)).await;
+        let result = timeout(time_max, self.exchange(method, path, headers, body)).await;
         let result = result.unwrap_or_else(|_| Err(format!("no answer within {} s", time_max.as_secs())));
         result.map_err(|why| format!("{self}: {why}; {}", self.advice))
+    }
+
+    /// Describes a response of Riak's API, whose errors are plain text.
+    pub fn failure_of_riak(&self, response: &Response<Bytes>) -> String {
+        let numbers = response.headers().get("x-cartwheel-error").map(http::HeaderValue::as_bytes);
+        let text = numbers.unwrap_or(response.body()).trim_ascii();
+        if matches!(response.status().as_u16(), 401 | 403 | 426) || text.is_empty() || text.starts_with(b"<")
+        {
+            return self.failure(response);
+        }
+        format!("{self}: {}", UserBytes::from(&text[..text.len().min(1_000)]))
     }
 
     fn failure(&self, response: &Response<Bytes>) -> String {
@@ -175,14 +218,19 @@ impl Client {
         }
     }
 
-    async fn exchange(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> Result<Response<Bytes>, String> {
         let stream = timeout(CONNECT_TIMEOUT, self.connect()).await;
         let stream = stream.map_err(|_| "cannot connect: no answer".to_owned())??;
-        let mut request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(HOST, self.authority.as_str())
-            .header(CONTENT_TYPE, "application/json");
+        let mut request = Request::builder().method(method).uri(path).header(HOST, self.authority.as_str());
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
         if let Some(credentials) = &self.credentials {
             request = request.header(AUTHORIZATION, credentials);
         }

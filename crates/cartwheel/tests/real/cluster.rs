@@ -22,8 +22,9 @@ pub const WAIT_MAX: Duration = Duration::from_secs(60);
 /// All processes that the tests start. They end if the tests are killed.
 static PROCESSES: LazyLock<ProcessGroup> = LazyLock::new(|| ProcessGroup::new().expect("a shell"));
 
+/// `CARTWHEEL_BINARY` selects another build, such as an optimized one.
 pub fn cartwheel() -> Command {
-    command(env!("CARGO_BIN_EXE_cartwheel"))
+    command(std::env::var_os("CARTWHEEL_BINARY").unwrap_or_else(|| env!("CARGO_BIN_EXE_cartwheel").into()))
 }
 
 /// Returns a command whose process ends if the tests are killed.

@@ -10,6 +10,7 @@
 //! Otherwise the write could get two dots. A write that has its dot can be sent again by any node: to nodes that are
 //! available again, or to the homes of a newer ring.
 
+mod merge;
 mod request;
 mod running;
 mod slots;

@@ -19,10 +19,12 @@ use crate::id::NodeId;
 use crate::key::Key;
 use crate::version::Policy;
 
-/// The maximum number of buckets with properties. This includes buckets whose properties were reset: the cluster has to
-/// remember a reset, because an old copy of the properties would undo it. Each side of a network partition applies the
-/// limit separately. Afterwards the cluster keeps the properties of both sides, even if there are more than this.
+/// The maximum number of buckets with properties. Each side of a network partition applies the limit separately.
+/// Afterwards the cluster keeps the properties of both sides, even if there are more than this.
 pub const PROPS_BUCKETS_MAX: usize = 1_024;
+/// The maximum number of buckets that have or had properties. The cluster has to remember a reset, because an old copy of
+/// the properties would undo it. The names of two sides of a network partition must fit into a state that every release reads.
+const PROPS_NAMES_MAX: usize = 2 * PROPS_BUCKETS_MAX;
 /// The maximum length of bucket type and bucket name together, in bytes, for buckets with properties. Every node keeps
 /// them in memory and sends them in gossip.
 pub const PROPS_NAME_BYTES_MAX: usize = 512;
@@ -130,7 +132,7 @@ pub enum PropsError {
     Quorum { name: &'static str, asked: u8, least: u8, n: u8 },
     /// The names of type and bucket are too long.
     Name { bytes: usize, limit: usize },
-    /// [`PROPS_BUCKETS_MAX`] other buckets have properties already.
+    /// [`PROPS_BUCKETS_MAX`] other buckets have properties already, or twice as many have or had some.
     TooMany { limit: usize },
     /// The data type differs from the one with which the bucket type was created.
     Datatype(Datatype),
@@ -428,8 +430,12 @@ impl Cluster {
         if after == before {
             return Ok(());
         }
-        if self.props.len() >= PROPS_BUCKETS_MAX && !self.props.contains_key(&bucket) {
+        let none = Props::default();
+        if before == none && self.props.values().filter(|it| it.value != none).count() >= PROPS_BUCKETS_MAX {
             return Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX });
+        }
+        if self.props.len() >= PROPS_NAMES_MAX && !self.props.contains_key(&bucket) {
+            return Err(PropsError::TooMany { limit: PROPS_NAMES_MAX });
         }
         self.check_room(&before, &after)?;
         self.props.entry(bucket).or_default().set(by, after);
@@ -483,8 +489,11 @@ impl fmt::Display for PropsError {
             Self::Name { bytes, limit } => {
                 write!(f, "the names of bucket type and bucket have {bytes} bytes; allowed are {limit}")
             }
+            Self::TooMany { limit: limit @ PROPS_BUCKETS_MAX } => {
+                write!(f, "{limit} buckets have properties; reset or delete one, or use a bucket type")
+            }
             Self::TooMany { limit } => {
-                write!(f, "{limit} buckets have properties (or had, and were reset); no more are allowed")
+                write!(f, "{limit} buckets have or had properties; use one of their names, or a bucket type")
             }
             Self::Datatype(asked) => {
                 write!(f, "datatype: {} not supported for bucket datatype property", asked.name())

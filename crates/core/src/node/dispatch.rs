@@ -146,6 +146,10 @@ impl Machines {
                 let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
                 (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall }, options)
             }
+            ClientOp::Merge { siblings, options } => {
+                let needs = Needs::of_write(&options, &props)?;
+                return self.puts.merge(cx, (call, request), (key, siblings), needs, expires_at);
+            }
         };
         let needs = Needs::of_write(&options, &props)?;
         let put = PutRequest::new(key, Arc::new(write), needs, expires_at);

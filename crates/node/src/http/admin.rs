@@ -12,6 +12,7 @@
 //! | `POST scrub`, `POST compact` | begins to check all files of this node, or to free the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
+//! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::data::PropsLine) |
 //! | `GET security` | the users and grants of the cluster: [`SecurityReport`](crate::SecurityReport) |
 //! | `POST security` | changes them ([`SecurityRequest`](crate::SecurityRequest)) |
 //! | `GET partitions` | the stored records of each partition: [`PartitionReport`] |
@@ -29,7 +30,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::body::RequestBody;
+use super::body::{BufferedBody, RequestBody};
 use super::{Response, pages};
 use crate::client_api::{BodyLimits, ClientApi};
 use crate::cluster::AdminError;
@@ -42,7 +43,7 @@ use crate::server::{NodeRequest, OperatorOp};
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// The method and the path after `/cartwheel/` of each request.
-pub(crate) static ROUTES: [(&str, &str); 16] = [
+pub(crate) static ROUTES: &[(&str, &str)] = &[
     ("GET", "status"),
     ("GET", "cluster"),
     ("GET", "cluster/plan"),
@@ -56,6 +57,7 @@ pub(crate) static ROUTES: [(&str, &str); 16] = [
     ("POST", "types/create"),
     ("POST", "types/activate"),
     ("POST", "types/update"),
+    ("GET", "props"),
     ("GET", "security"),
     ("POST", "security"),
     ("GET", "partitions"),
@@ -103,6 +105,7 @@ impl ClientApi {
             ("POST", "types/create") => self.create_type(parse(bodies, head, body).await?).await,
             ("POST", "types/activate") => self.activate_type(parse(bodies, head, body).await?).await,
             ("POST", "types/update") => self.update_type(parse(bodies, head, body).await?).await,
+            ("GET", "props") => json(&self.send_request(NodeRequest::OwnProps).await?),
             ("GET", "security") => {
                 let metadata = self.send_request(NodeRequest::Metadata).await?;
                 json(&SecurityReport::of(&metadata, &self.gate.policy(), self.gate.file.is_some()))
@@ -112,7 +115,7 @@ impl ClientApi {
                 json(&serde_json::json!({}))
             }
             ("GET", "partitions") => self.partitions().await,
-            _ => Err(AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))),
+            _ => Err(no_such_page(path)),
         }
     }
 
@@ -190,6 +193,10 @@ impl ClientApi {
     }
 }
 
+pub(super) fn no_such_page(path: &str) -> AdminError {
+    AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))
+}
+
 fn begun(number: Option<u64>) -> Result<Response, AdminError> {
     json(&RoundReport { number: number.ok_or_else(|| AdminError::new("stopping", "the node is stopping"))? })
 }
@@ -204,20 +211,31 @@ async fn parse<T: DeserializeOwned>(
     head: &request::Parts,
     body: &mut RequestBody,
 ) -> Result<T, AdminError> {
+    Ok(parse_up_to(bodies, head, body, BODY_BYTES_MAX).await?.0)
+}
+
+/// This also returns the body, which reserves memory until it is dropped.
+pub(super) async fn parse_up_to<T: DeserializeOwned>(
+    bodies: &BodyLimits,
+    head: &request::Parts,
+    body: &mut RequestBody,
+    bytes_max: usize,
+) -> Result<(T, BufferedBody), AdminError> {
     let invalid = |message: String| AdminError::new("invalid", message);
     if !is_json(&head.headers) {
         let content_type =
             head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         return Err(invalid(format!("content-type {content_type:?}; allowed is application/json")));
     }
-    let body = bodies.read_up_to(body, BODY_BYTES_MAX).await;
+    let body = bodies.read_up_to(body, bytes_max).await;
     let body = body.map_err(|refusal| match refusal {
         // The setting that this refusal names is only for the requests of clients.
         Refusal::BodyTooLarge { limit } => invalid(format!("body too large: allowed are {limit} bytes")),
+        Refusal::BodiesTooLarge { .. } => AdminError::new("overloaded", refusal.to_string().trim_end()),
         refusal => invalid(refusal.to_string().trim_end().to_owned()),
     })?;
-    serde_json::from_slice(&body.bytes)
-        .map_err(|error| invalid(format!("the body is not what it should be: {error}")))
+    let parsed = serde_json::from_slice(&body.bytes);
+    Ok((parsed.map_err(|error| invalid(format!("the body is not what it should be: {error}")))?, body))
 }
 
 pub(crate) fn status_of(refused: &AdminError) -> StatusCode {
@@ -235,14 +253,14 @@ pub(super) fn json(value: &impl Serialize) -> Result<Response, AdminError> {
     Ok(render(StatusCode::OK, value))
 }
 
-fn render(status: StatusCode, value: &impl Serialize) -> Response {
+pub(super) fn render(status: StatusCode, value: &impl Serialize) -> Response {
     // Serialization could only fail for maps whose keys are not text, and there are none.
     let mut body = serde_json::to_vec_pretty(value).unwrap_or_default();
     body.push(b'\n');
     pages::render(status, pages::JSON, body)
 }
 
-fn not_allowed(allow: &str) -> Response {
+pub(super) fn not_allowed(allow: &str) -> Response {
     let refused = AdminError::new("method_not_allowed", format!("method not allowed; allowed is {allow}"));
     let mut response = render(StatusCode::METHOD_NOT_ALLOWED, &refused);
     // The name of a method is always a valid header value.

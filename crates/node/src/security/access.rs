@@ -21,11 +21,11 @@ impl Access {
         Self { action, scope: Scope::Any }
     }
 
-    const fn to_bucket(action: Action, bucket: Bucket) -> Self {
+    pub const fn to_bucket(action: Action, bucket: Bucket) -> Self {
         Self { action, scope: Scope::Bucket(bucket) }
     }
 
-    const fn to_type(action: Action, name: Vec<u8>) -> Self {
+    pub const fn to_type(action: Action, name: Vec<u8>) -> Self {
         Self { action, scope: Scope::Type(name) }
     }
 

@@ -99,6 +99,10 @@ impl Node {
         exchange(&self.api, head, None, body).await
     }
 
+    pub async fn post(&self, path: &str, user: Option<&str>, body: &str) -> String {
+        exchange(&self.api, &format!("POST {path} HTTP/1.1"), user, body).await
+    }
+
     pub async fn pb(&self, user: Option<&str>) -> PbClient {
         let (client, node) = tokio::io::duplex(PIPE_BYTES);
         let api = Arc::clone(&self.api);

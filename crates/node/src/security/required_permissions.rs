@@ -68,6 +68,10 @@ table! {
     QueryIndex: Granted(&[Index]),
     /// A request to query an index, and get the objects in the response (`return_body`).
     QueryIndexAndRead: Granted(&[Index, Get]),
+    /// A request to export a page of a bucket, or to get its size.
+    ReadBucket: Granted(&[ListKeys, Get]),
+    /// A request to delete a page of the keys of a bucket.
+    DeleteKeys: Granted(&[ListKeys, Delete]),
     MapReduce: Granted(&[MapReduce]),
     ShowPreflist: Granted(&[GetPreflist]),
 

@@ -215,7 +215,7 @@ fn is_unconditional(op: &ClientOp) -> bool {
         ClientOp::Put { options, .. } => options.condition.is_none(),
         ClientOp::Update { op: Op::Set(op), context, .. } => context.is_some() || op.removes.is_empty(),
         ClientOp::Update { op: Op::Map(_), context, .. } => context.is_some(),
-        ClientOp::Update { .. } | ClientOp::Get(_) => true,
+        ClientOp::Update { .. } | ClientOp::Merge { .. } | ClientOp::Get(_) => true,
     }
 }
 

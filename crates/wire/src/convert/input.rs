@@ -59,6 +59,8 @@ convert! {
             = {schema::ClientOp::Update(schema::Update { mutation, options })}
             encode { let mutation = Mutation { op: op.clone(), context: context.clone() }.to_wire(); }
             decode { let Mutation { op, context } = Wire::from_wire(mutation, "update.mutation")?; }
+        [siblings: "merge.siblings", options: "merge.options"] {ClientOp::Merge { siblings, options }}
+            = {schema::ClientOp::Merge(schema::Merge { siblings, options })}
     }
 }
 

@@ -22,8 +22,11 @@ schema! {
         request: flat(2, 3) Halves23,
         key: Option<Key> = 4,
         timeout_ns: optional uint64 = 5,
-        op: oneof ClientOp { Get(ReadOptions) = 6, Put(Put) = 7, Update(Update) = 8 },
+        op: oneof ClientOp { Get(ReadOptions) = 6, Put(Put) = 7, Update(Update) = 8, Merge(Merge) = 9 },
     }
+
+    /// The context and the value are not set in `options`.
+    message Merge { siblings: Option<Siblings> = 1, options: Option<Put> = 2 }
 
     message Update {
         mutation: Option<Mutation> = 1,

@@ -507,6 +507,9 @@ fn client_op(g: &mut Gen) -> ClientOp {
         let Mutation { op, context } = mutation(g);
         return ClientOp::Update { op, context, options };
     }
+    if any(g) {
+        return ClientOp::Merge { siblings: siblings(g), options };
+    }
     ClientOp::Put { context: context(g), value: value(g), options }
 }
 

@@ -149,6 +149,26 @@ fn the_number_of_buckets_with_properties_is_limited() {
 }
 
 #[test]
+fn a_reset_frees_the_place_of_a_bucket_but_its_name_is_remembered() {
+    let mut cluster = cluster();
+    let name =
+        |number: usize| Bucket { bucket_type: b"default".to_vec(), name: number.to_le_bytes().to_vec() };
+    let set = |cluster: &mut Cluster, number| {
+        cluster.set_props(NodeId(1), name(number), Props { n_val: Some(2), ..Props::default() })
+    };
+    for number in 0..PROPS_NAMES_MAX {
+        if let Some(oldest) = number.checked_sub(PROPS_BUCKETS_MAX) {
+            cluster.reset_props(NodeId(1), &name(oldest));
+        }
+        assert_eq!(set(&mut cluster, number), Ok(()));
+    }
+    assert_eq!(set(&mut cluster, 0), Err(PropsError::TooMany { limit: PROPS_BUCKETS_MAX }));
+    cluster.reset_props(NodeId(1), &name(PROPS_BUCKETS_MAX));
+    assert_eq!(set(&mut cluster, PROPS_NAMES_MAX), Err(PropsError::TooMany { limit: PROPS_NAMES_MAX }));
+    assert_eq!(set(&mut cluster, 0), Ok(()));
+}
+
+#[test]
 fn last_write_wins_overrides_allow_mult_and_a_bucket_overrides_the_node() {
     let with = |policy, allow_mult, last_write_wins| {
         let defaults = Config::new(NodeId(1), cluster().ring).effective_props();

@@ -291,6 +291,33 @@ async fn every_route_needs_the_right_permissions() {
 }
 
 #[tokio::test]
+async fn every_request_for_pages_of_data_needs_the_right_permissions() {
+    let mut node = Node::new();
+    node.client_calls.close();
+    node.node_requests.close();
+    let bucket = r#"{"type": "maps", "bucket": "carts"}"#;
+    let lines =
+        r#"{"lines": [{"type": "maps", "bucket": "carts", "key": "k", "versions": "", "crc32c": 0}]}"#;
+    let requests: [(&str, &str, &[RequiredAccess]); 6] = [
+        ("buckets", r#"{"type": "maps"}"#, &[(&[ListBuckets], "maps")]),
+        ("keys", bucket, &[(&[ListKeys], "maps/carts")]),
+        ("size", bucket, &[(&[ListKeys, Get], "maps/carts")]),
+        ("export", bucket, &[(&[ListKeys, Get], "maps/carts")]),
+        ("delete", bucket, &[(&[ListKeys, Delete], "maps/carts")]),
+        ("import", lines, &[(&[Admin], ""), (&[Put], "maps/carts")]),
+    ];
+    for client in clients() {
+        node.set_policy(&client.policy());
+        for (what, body, required) in requests {
+            let answer = node.post(&format!("/cartwheel/data/{what}"), client.user, body).await;
+            let mut outcomes = required.iter().map(|required| client.expected_outcome(*required));
+            let expected = outcomes.find(|outcome| *outcome != Outcome::Served).unwrap_or(Outcome::Served);
+            assert_eq!(Outcome::over_http(&answer), expected, "{what} with {:?}: {answer}", client.grants);
+        }
+    }
+}
+
+#[tokio::test]
 async fn every_message_needs_the_right_permissions() {
     let mut node = Node::new();
     node.client_calls.close();
@@ -327,6 +354,7 @@ async fn probes_need_no_credentials() {
 #[test]
 fn the_tests_cover_every_request() {
     let mut actions = BTreeSet::from([Action::Probe, Action::LogIn, Action::Administer]);
+    actions.extend([Action::ReadBucket, Action::DeleteKeys]);
     let mut kinds = BTreeSet::new();
     for (line, _) in CALLS {
         let (method, uri) = line.split_once(' ').expect("a method");

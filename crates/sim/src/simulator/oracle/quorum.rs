@@ -246,7 +246,9 @@ impl QuorumOracle {
 /// Returns the quorum of `op`, and whether "not found" counts for it.
 fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
     match op {
-        ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => {
+        ClientOp::Put { options, .. }
+        | ClientOp::Update { options, .. }
+        | ClientOp::Merge { options, .. } => {
             (quorum_needs(props.n, options.w, props.w, options.pw.or(Some(props.pw)), options.sloppy), false)
         }
         &ClientOp::Get(ReadOptions { r, pr, sloppy, notfound_ok, .. }) => {

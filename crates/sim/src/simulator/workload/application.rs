@@ -289,7 +289,7 @@ impl Clients {
         let (tally, kind) = match &request.op {
             ClientOp::Get(_) => (&mut self.gets, "get"),
             ClientOp::Put { value: Value::Tombstone, .. } => (&mut self.puts, "delete"),
-            ClientOp::Put { .. } => (&mut self.puts, "put"),
+            ClientOp::Put { .. } | ClientOp::Merge { .. } => (&mut self.puts, "put"),
             ClientOp::Update { .. } => (&mut self.puts, "update"),
         };
         let latency_us = now_ns / 1_000 - start_ns / 1_000;

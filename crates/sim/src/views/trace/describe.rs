@@ -125,6 +125,7 @@ pub fn text_of(bytes: &[u8]) -> Option<String> {
 pub(crate) fn request(request: &ClientRequest, truth: &Truth) -> (&'static str, String, Fields) {
     let (kind, text) = match &request.op {
         ClientOp::Get(_) => ("get", String::new()),
+        ClientOp::Merge { siblings, .. } => ("import", join(siblings.context().0.entries(), " ")),
         ClientOp::Put { value: written, context, .. } => {
             let write =
                 truth.of_request(request.request).map(|write| format!("{write} ")).unwrap_or_default();

@@ -1,0 +1,107 @@
+//! `cartwheel export` writes buckets to a file.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use cartwheel_node::data::{KeyLine, PageRequest, PropsLine, UserBytes};
+use indicatif::HumanBytes;
+use serde::Serialize;
+
+use super::export_file::{Writer, is_standard_stream};
+use super::pages::Pages;
+use super::{bucket_name, name};
+use crate::cluster::client::Client;
+use crate::cluster::members;
+use crate::output::{counted, print_line, print_progress, spinner, to_json};
+use crate::signals::stop_signal;
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Args {
+    /// The file to write, or `-` for standard output. Only you can read it.
+    pub file: PathBuf,
+    /// Export only this bucket.
+    #[arg(long, short, value_parser = name())]
+    bucket: Option<UserBytes>,
+    /// The type of that bucket. Without --bucket, export only the buckets of this type.
+    #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
+    bucket_type: Option<UserBytes>,
+}
+
+#[derive(Default, Serialize)]
+struct Exported {
+    keys: u64,
+    /// The buckets that have keys.
+    buckets: usize,
+    types: usize,
+    /// The size of the file.
+    bytes: u64,
+    /// The reasons why keys may be missing.
+    warnings: Vec<String>,
+}
+
+pub async fn run(client: &Client, args: &Args, file: Writer, json: bool) -> Result<ExitCode, String> {
+    let exported = if file.is_temporary() {
+        // A signal would otherwise leave a hidden file with the values of clients.
+        let stop = stop_signal().map_err(|error| error.to_string())?;
+        let exported = tokio::select! {
+            exported = export(client, args, file) => exported,
+            () = stop => Err("interrupted".to_owned()),
+        };
+        exported.map_err(|why| format!("{why}; {} was not written", args.file.display()))?
+    } else {
+        export(client, args, file).await?
+    };
+    members::warn_of_missed_keys(&exported.warnings);
+    let Exported { keys, buckets, types, bytes, .. } = exported;
+    let (keys, buckets) = (counted(keys as usize, "key"), counted(buckets, "bucket"));
+    let text =
+        format!("exported {keys} of {buckets}, and {}: {}", counted(types, "bucket type"), HumanBytes(bytes));
+    let text = if json { to_json(&exported) } else { text };
+    let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
+    if is_output_taken {
+        print_progress(&text)
+    } else {
+        print_line(&text)
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Exported, String> {
+    let only_type =
+        args.bucket_type.clone().or_else(|| args.bucket.as_ref().map(|_| UserBytes::default_type()));
+    let mut props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
+    props.retain(|line| {
+        only_type.as_ref().is_none_or(|only| line.bucket_type == *only)
+            && (args.bucket.is_none() || line.bucket.is_none() || line.bucket == args.bucket)
+    });
+    let warnings = members::doubts_about_listings(client).await;
+    file.begin(&client.cluster().await?.cluster)?;
+    props.iter().try_for_each(|line| file.write(line))?;
+    let types = props.iter().filter(|line| line.bucket.is_none()).count();
+    let mut exported = Exported { types, warnings, ..Exported::default() };
+    let active = props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type);
+    let all_types = || std::iter::once(UserBytes::default_type()).chain(active).collect();
+    let bar = spinner("{human_pos} keys exported, {msg}");
+    for bucket_type in only_type.map_or_else(all_types, |only| vec![only]) {
+        let mut buckets = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
+        let mut only_bucket = args.bucket.clone().map(|bucket| vec![bucket]);
+        while let Some(names) =
+            if args.bucket.is_some() { only_bucket.take() } else { buckets.next().await? }
+        {
+            for bucket in names {
+                let (name, keys_before) = (bucket_name(&bucket_type, &bucket), exported.keys);
+                let mut pages =
+                    Pages::new(client, "export", PageRequest::first(bucket_type.clone(), Some(bucket)));
+                while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
+                    lines.iter().try_for_each(|line| file.write(line))?;
+                    exported.keys += lines.len() as u64;
+                    bar.set_position(exported.keys);
+                    bar.set_message(format!("{}, at {name}", HumanBytes(file.bytes)));
+                }
+                exported.buckets += usize::from(exported.keys > keys_before);
+            }
+        }
+    }
+    Ok(Exported { bytes: file.finish(exported.keys)?, ..exported })
+}

@@ -1,0 +1,210 @@
+//! Writes and reads the file of an export, line by line. Each line is a JSON object:
+//! the header, then the properties, then the keys, and at last the number of keys.
+
+use std::fs::{File, Permissions};
+use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use cartwheel_node::data::{KeyLine, LINE_BYTES_MAX, PropsLine};
+use serde::Serialize;
+use serde_json::{Value, json};
+use tempfile::TempPath;
+
+use crate::files::{cannot_write, directory, is_replaceable};
+
+const FORMAT: u64 = 1;
+const HEADER_BYTES_MAX: usize = 64 << 10;
+const OWNER_ONLY: u32 = 0o600;
+
+pub fn is_standard_stream(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+pub struct Writer {
+    out: BufWriter<File>,
+    path: PathBuf,
+    /// This file takes the place of `path` when it is complete, and is deleted otherwise.
+    temporary: Option<TempPath>,
+    pub bytes: u64,
+}
+
+impl Writer {
+    pub fn create(path: &Path) -> Result<Self, String> {
+        let (file, temporary) = Self::open(path).map_err(|error| cannot_write(path, &error))?;
+        Ok(Self { out: BufWriter::new(file), path: path.to_owned(), temporary, bytes: 0 })
+    }
+
+    fn open(path: &Path) -> io::Result<(File, Option<TempPath>)> {
+        if is_standard_stream(path) {
+            return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
+        }
+        if !is_replaceable(path) {
+            let file = File::options().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(path)?;
+            if file.metadata()?.is_file() {
+                file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
+            }
+            return Ok((file, None));
+        }
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(".export.").suffix(".part").permissions(Permissions::from_mode(OWNER_ONLY));
+        let (file, temporary) = builder.tempfile_in(directory(path))?.into_parts();
+        Ok((file, Some(temporary)))
+    }
+
+    pub fn is_temporary(&self) -> bool {
+        self.temporary.is_some()
+    }
+
+    pub fn begin(&mut self, cluster: &str) -> Result<(), String> {
+        let began = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
+        self.write(&json!({ "cartwheel_export": FORMAT, "cluster": cluster, "began": began }))
+    }
+
+    pub fn write(&mut self, line: &impl Serialize) -> Result<(), String> {
+        let mut line = serde_json::to_vec(line).expect("lines consist of JSON's types");
+        line.push(b'\n');
+        self.bytes += line.len() as u64;
+        self.out.write_all(&line).map_err(|error| cannot_write(&self.path, &error))
+    }
+
+    /// Returns the size of the file, which is on disk then.
+    pub fn finish(mut self, keys: u64) -> Result<u64, String> {
+        self.write(&json!({ "exported_keys": keys }))?;
+        let saved = self.out.flush().and_then(|()| {
+            let Some(temporary) = self.temporary else { return Ok(()) };
+            self.out.get_ref().sync_all()?;
+            temporary.persist(&self.path)?;
+            File::open(directory(&self.path))?.sync_all()
+        });
+        saved.map(|()| self.bytes).map_err(|error| cannot_write(&self.path, &error))
+    }
+}
+
+pub enum Line {
+    Props(PropsLine),
+    Key(KeyLine),
+}
+
+pub struct Reader {
+    input: BufReader<File>,
+    name: String,
+    /// The size of the file, if it is known.
+    pub size: Option<u64>,
+    pub bytes_read: u64,
+    /// The number of the last line that was read.
+    pub line: u64,
+    /// The number of keys since the header. `None`: a header must come next. Several exports can follow each other.
+    keys: Option<u64>,
+    has_header: bool,
+}
+
+impl Reader {
+    pub fn open(path: &Path) -> Result<Self, String> {
+        let (file, name) = match is_standard_stream(path) {
+            true if io::stdin().is_terminal() => {
+                return Err("give the file, or pipe an export into `-`".into());
+            }
+            true => (io::stdin().as_fd().try_clone_to_owned().map(File::from), "standard input".to_owned()),
+            false => (File::open(path), path.display().to_string()),
+        };
+        let file = file.map_err(|error| format!("{name}: cannot read it: {error}"))?;
+        let size = file.metadata().ok().filter(std::fs::Metadata::is_file).map(|found| found.len());
+        Ok(Self {
+            input: BufReader::new(file),
+            name,
+            size,
+            bytes_read: 0,
+            line: 0,
+            keys: None,
+            has_header: false,
+        })
+    }
+
+    pub fn at(&self, line: u64, why: &str) -> String {
+        format!("{}, line {line}: {why}", self.name)
+    }
+
+    /// Returns `None` at the end of a complete file.
+    pub fn next(&mut self) -> Result<Option<Line>, String> {
+        loop {
+            let (mut bytes, max) =
+                (Vec::new(), if self.keys.is_some() { LINE_BYTES_MAX } else { HEADER_BYTES_MAX });
+            let read = self.input.by_ref().take(max as u64).read_until(b'\n', &mut bytes);
+            let length = read.map_err(|error| format!("{}: cannot read it: {error}", self.name))?;
+            match (length, self.keys) {
+                (0, None) if self.has_header => return Ok(None),
+                (0, None) => return Err(format!("{} is empty", self.name)),
+                (0, Some(_)) => {
+                    return Err(
+                        self.at(self.line, "the file ends here, without `exported_keys`: it was cut off")
+                    );
+                }
+                _ => {}
+            }
+            (self.line, self.bytes_read) = (self.line + 1, self.bytes_read + length as u64);
+            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
+            let line = if text.is_empty() { Ok(None) } else { self.parse(text) };
+            if let Some(line) = line.map_err(|why| self.at(self.line, &why))? {
+                return Ok(Some(line));
+            }
+        }
+    }
+
+    /// Returns `None` for the first and the last line of an export.
+    fn parse(&mut self, text: &[u8]) -> Result<Option<Line>, String> {
+        let Some(keys) = self.keys else {
+            check_header(text)?;
+            (self.keys, self.has_header) = (Some(0), true);
+            return Ok(None);
+        };
+        let value: Value = serde_json::from_slice(text).map_err(|error| match error.is_eof() {
+            true => {
+                "it ends in the middle of its JSON: it was cut off, or broken into several lines".to_owned()
+            }
+            false => format!("it is not valid JSON, at column {}", error.column()),
+        })?;
+        let line = if value.get("cartwheel_export").is_some() {
+            return Err("another export begins here, so the one before was cut off".to_owned());
+        } else if let Some(exported) = value.get("exported_keys") {
+            self.keys = None;
+            let why = || {
+                format!(
+                    "`exported_keys` is {exported}, but there were {keys}; correct it if you have edited the file"
+                )
+            };
+            return (*exported == keys).then_some(None).ok_or_else(why);
+        } else if value.get("props").is_some() {
+            serde_json::from_value(value).map(Line::Props)
+        } else if value.is_object() {
+            self.keys = Some(keys + 1);
+            serde_json::from_value(value).map(Line::Key)
+        } else {
+            return Err("it is not a JSON object".to_owned());
+        };
+        line.map(Some).map_err(|error| error.to_string())
+    }
+}
+
+fn check_header(text: &[u8]) -> Result<(), String> {
+    let header: Value = serde_json::from_slice(text).unwrap_or_default();
+    Err(match (&header["cartwheel_export"], text) {
+        (format, _) if *format == FORMAT => return Ok(()),
+        (Value::Number(format), _) => {
+            format!("the export has format {format}, and this release reads {FORMAT}")
+        }
+        (_, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..]) => {
+            "the file is in UTF-16; save it as UTF-8".to_owned()
+        }
+        (
+            _,
+            [0x1f, 0x8b, ..] | [0x28, 0xb5, 0x2f, 0xfd, ..] | [0xfd, b'7', b'z', ..] | [b'P', b'K', 3, ..],
+        ) => {
+            "the file is compressed; unpack it, for example with `zcat FILE | cartwheel import -`".to_owned()
+        }
+        (_, b"{") => "each JSON object must be on one line; `jq -c .` writes them so".to_owned(),
+        _ if text.contains(&b'\r') => "its lines end with CR alone; allowed are LF and CRLF".to_owned(),
+        _ => "an export must begin here, with the line that has `cartwheel_export`".to_owned(),
+    })
+}

@@ -1,0 +1,127 @@
+//! `cartwheel get` prints a key.
+
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::process::ExitCode;
+
+use bytes::Bytes;
+use cartwheel_http::Version;
+use cartwheel_node::data::UserBytes;
+use http::Method;
+use serde_json::{Map, Value, json};
+
+use super::object::{KeyArgs, NOT_FOUND, Object, header, query, quorum};
+use crate::cluster::client::Client;
+use crate::output::{print_line, print_progress, to_json};
+
+const HAS_SIBLINGS: u8 = 4;
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct Args {
+    #[command(flatten)]
+    target: KeyArgs,
+    /// Print only the sibling with this tag.
+    #[arg(long, value_name = "TAG")]
+    vtag: Option<String>,
+    /// The number of nodes that must answer, or one, quorum or all. The default is that of the bucket.
+    #[arg(short, long, value_name = "QUORUM", value_parser = quorum)]
+    r: Option<String>,
+}
+
+pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode, String> {
+    let query = query("r", r.as_deref());
+    let mut object = target.read(client, &query).await?;
+    if let Some(vtag) = vtag {
+        object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
+    }
+    if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
+        let value = read_data_type(client, target, &query).await?;
+        let all = || target.json(json!({ "vclock": object.vclock, "datatype": kind, "value": value }));
+        print_line(&if json { to_json(&all()) } else { to_json(&value) });
+        return Ok(ExitCode::SUCCESS);
+    }
+    let Object { vclock, versions } = object;
+    if json {
+        let values: Vec<Value> = versions.iter().map(version_json).collect();
+        print_line(&to_json(&target.json(json!({ "vclock": vclock, "values": values }))));
+    }
+    match &versions[..] {
+        [] => {
+            let sibling = vtag.as_ref().map(|vtag| format!(" with the tag {vtag:?}")).unwrap_or_default();
+            print_progress(&format!("cartwheel: {target} has no value{sibling}"));
+            Ok(NOT_FOUND.into())
+        }
+        [_] if json => Ok(ExitCode::SUCCESS),
+        [version] => print_value(&version.value).map(|()| ExitCode::SUCCESS),
+        siblings => {
+            siblings.iter().filter(|_| !json).for_each(print_sibling);
+            let count = siblings.len();
+            print_progress(&format!(
+                "cartwheel: {target} has {count} siblings; --vtag selects one, and `cartwheel put` replaces them all"
+            ));
+            Ok(HAS_SIBLINGS.into())
+        }
+    }
+}
+
+async fn read_data_type(client: &Client, target: &KeyArgs, query: &str) -> Result<Value, String> {
+    let path = target.path(if target.is_typed() { "datatypes" } else { "counters" }) + query;
+    let response = client.send_with(Method::GET, &path, &[], Bytes::new()).await?;
+    match serde_json::from_slice::<Value>(response.body()) {
+        Ok(mut read) if response.status() == 200 && target.is_typed() => Ok(read["value"].take()),
+        Ok(count) if response.status() == 200 => Ok(count),
+        _ => Err(client.failure_of_riak(&response)),
+    }
+}
+
+/// Only a file or a pipe gets the exact bytes, because they could steer a terminal.
+fn print_value(value: &[u8]) -> Result<(), String> {
+    let mut out = io::stdout().lock();
+    let written = match out.is_terminal() {
+        true => writeln!(out, "{:#}", UserBytes::from(value.strip_suffix(b"\n").unwrap_or(value))),
+        false => out.write_all(value),
+    };
+    match written.and_then(|()| out.flush()) {
+        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
+            Err(format!("cannot write the value: {error}"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn print_sibling(version: &Version) {
+    let text = |name| UserBytes::from(header(&version.headers, name).unwrap_or_default().as_bytes());
+    let (vtag, modified) = (vtag_of(version), text("last-modified"));
+    if is_deleted(version) {
+        return print_line(&format!("--- {vtag}  {modified}  deleted"));
+    }
+    let value = UserBytes::from(&version.value[..]);
+    print_line(&format!("--- {vtag}  {modified}  {}\n{value:#}", text("content-type")));
+}
+
+fn vtag_of(version: &Version) -> &str {
+    header(&version.headers, "etag").unwrap_or_default().trim_matches('"')
+}
+
+fn is_deleted(version: &Version) -> bool {
+    version.headers.contains_key("x-riak-deleted")
+}
+
+fn version_json(version: &Version) -> Value {
+    let Version { headers, value } = version;
+    let with_prefix = |prefix: &str| -> Map<String, Value> {
+        let names = headers.keys().filter_map(|name| Some((name.as_str().strip_prefix(prefix)?, name)));
+        let values = |name| headers.get_all(name).iter().map(|it| it.as_bytes()).collect::<Vec<_>>();
+        names.map(|(short, name)| (short.into(), json!(UserBytes(values(name).join(&b", "[..]))))).collect()
+    };
+    json!({
+        "value": (!is_deleted(version)).then(|| UserBytes::from(&value[..])),
+        "deleted": is_deleted(version),
+        "content_type": header(headers, "content-type"),
+        "content_encoding": header(headers, "content-encoding"),
+        "vtag": vtag_of(version),
+        "last_modified": header(headers, "last-modified"),
+        "meta": with_prefix("x-riak-meta-"),
+        "indexes": with_prefix("x-riak-index-"),
+    })
+}

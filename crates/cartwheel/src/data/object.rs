@@ -1,0 +1,109 @@
+//! Reads one key through Riak's HTTP API, so that a user needs only Riak's permissions.
+
+use bytes::Bytes;
+use cartwheel_http::{Version, versions};
+use cartwheel_node::data::UserBytes;
+use http::{HeaderMap, Method, Response};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use serde_json::{Value, json};
+
+use super::{TypeArg, bucket_name, name};
+use crate::cluster::client::Client;
+
+/// The exit status if a key has no value.
+pub const NOT_FOUND: u8 = 3;
+
+#[derive(clap::Args)]
+pub struct KeyArgs {
+    /// The bucket.
+    #[arg(value_parser = name())]
+    bucket: UserBytes,
+    /// The key.
+    #[arg(value_name = "KEY", value_parser = name())]
+    name: UserBytes,
+    #[command(flatten)]
+    of_type: TypeArg,
+}
+
+pub struct Object {
+    /// A deleted key can have one too.
+    pub vclock: Option<String>,
+    pub versions: Vec<Version>,
+}
+
+pub fn bucket_path(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
+    let bucket = format!("/buckets/{}", percent_encode(&bucket.0, NON_ALPHANUMERIC));
+    if *bucket_type == UserBytes::default_type() {
+        return bucket;
+    }
+    format!("/types/{}{bucket}", percent_encode(&bucket_type.0, NON_ALPHANUMERIC))
+}
+
+pub fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+    std::str::from_utf8(headers.get(name)?.as_bytes()).ok()
+}
+
+/// Accepts the forms of a quorum, which then need no escapes in a URL.
+pub fn quorum(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.parse::<u8>().is_ok_and(|count| count > 0) && !text.starts_with('+');
+    let is_valid = is_valid || ["one", "quorum", "all"].contains(&text);
+    is_valid.then(|| text.to_owned()).ok_or("allowed are a number of nodes, one, quorum and all")
+}
+
+pub fn query(name: &str, quorum: Option<&str>) -> String {
+    quorum.map(|quorum| format!("?{name}={quorum}")).unwrap_or_default()
+}
+
+impl std::fmt::Display for KeyArgs {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", bucket_name(&self.of_type.bucket_type, &self.bucket), self.name)
+    }
+}
+
+impl KeyArgs {
+    pub fn is_typed(&self) -> bool {
+        self.of_type.bucket_type != UserBytes::default_type()
+    }
+
+    pub fn bucket_path(&self) -> String {
+        bucket_path(&self.of_type.bucket_type, &self.bucket)
+    }
+
+    /// `kind` is `keys`, `datatypes` or `counters`.
+    pub fn path(&self, kind: &str) -> String {
+        format!("{}/{kind}/{}", self.bucket_path(), percent_encode(&self.name.0, NON_ALPHANUMERIC))
+    }
+
+    /// Returns `fields` with the names of the key.
+    pub fn json(&self, mut fields: Value) -> Value {
+        fields["type"] = json!(self.of_type.bucket_type);
+        fields["bucket"] = json!(self.bucket);
+        fields["key"] = json!(self.name);
+        fields
+    }
+
+    pub async fn read(&self, client: &Client, query: &str) -> Result<Object, String> {
+        let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
+        let response =
+            client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await?;
+        if !matches!(response.status().as_u16(), 200 | 300) && !is_not_found(&response) {
+            return Err(client.failure_of_riak(&response));
+        }
+        let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
+        Ok(Object { vclock, versions: versions(&response).map_err(|why| format!("{client}: {why}"))? })
+    }
+}
+
+/// An unknown bucket type has the same status, but another text.
+pub fn is_not_found(response: &Response<Bytes>) -> bool {
+    response.status() == 404 && response.body().trim_ascii() == b"not found"
+}
+
+impl Object {
+    /// Returns the kind of the data type among the versions, if there is one.
+    pub fn datatype(&self) -> Option<&str> {
+        let kinds = self.versions.iter().filter_map(|version| header(&version.headers, "content-type"));
+        let mut kinds = kinds.filter_map(|content_type| content_type.strip_prefix("application/riak_"));
+        kinds.find(|kind| ["counter", "set", "map", "gset", "hll"].contains(kind))
+    }
+}

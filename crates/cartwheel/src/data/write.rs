@@ -1,0 +1,165 @@
+//! `cartwheel put` and `delete` change a key. They replace what they have read, so a concurrent write survives.
+
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use bytes::Bytes;
+use http::{HeaderName, HeaderValue, Method};
+use serde_json::{Value, json};
+
+use super::object::{KeyArgs, NOT_FOUND, is_not_found, query, quorum};
+use crate::cluster::client::Client;
+use crate::output::{counted, print_line, print_progress, print_success, to_json};
+
+/// No node can be configured to take more.
+const VALUE_BYTES_MAX: u64 = 512 << 20;
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct PutArgs {
+    #[command(flatten)]
+    target: KeyArgs,
+    /// The value.
+    #[arg(required_unless_present = "file", conflicts_with = "file", allow_negative_numbers = true)]
+    value: Option<OsString>,
+    /// Take the value from this file, or from standard input with `-`.
+    #[arg(long, short)]
+    file: Option<PathBuf>,
+    /// The media type. The default is text/plain, and application/octet-stream with --file.
+    #[arg(long, value_name = "TYPE", value_parser = header_value)]
+    content_type: Option<String>,
+    /// An index entry, such as owner_bin=alice or age_int=7. This can be repeated.
+    #[arg(long, value_name = "NAME=TERM", value_parser = pair)]
+    index: Vec<(String, String)>,
+    /// A field of metadata. This can be repeated.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    meta: Vec<(String, String)>,
+    /// Do not read the key first. If it has a value, and its bucket keeps siblings, both stay.
+    #[arg(long, conflicts_with = "vclock")]
+    blind: bool,
+    #[command(flatten)]
+    options: WriteArgs,
+}
+
+#[derive(clap::Args)]
+#[group(skip)]
+pub struct DeleteArgs {
+    #[command(flatten)]
+    target: KeyArgs,
+    #[command(flatten)]
+    options: WriteArgs,
+}
+
+#[derive(clap::Args)]
+struct WriteArgs {
+    /// Replace only the versions of an earlier `get --json`, which has printed this.
+    #[arg(long, value_parser = header_value)]
+    vclock: Option<String>,
+    /// The number of nodes that must store the write, or one, quorum or all. The default is that of the bucket.
+    #[arg(short, long, value_name = "QUORUM", value_parser = quorum)]
+    w: Option<String>,
+}
+
+fn header_value(text: &str) -> Result<String, &'static str> {
+    HeaderValue::from_str(text).map(|_| text.to_owned()).map_err(|_| "control characters are not allowed")
+}
+
+fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("an = must follow the name")?;
+    HeaderName::try_from(name).map_err(|_| "the name must be allowed in an HTTP header")?;
+    Ok((name.to_owned(), header_value(value)?))
+}
+
+impl PutArgs {
+    pub fn value(&self) -> Result<Bytes, String> {
+        let Some(path) = &self.file else {
+            return Ok(Bytes::copy_from_slice(self.value.as_deref().unwrap_or_default().as_bytes()));
+        };
+        let mut value = Vec::new();
+        let read = match path.as_os_str() == "-" {
+            true => io::stdin().take(VALUE_BYTES_MAX + 1).read_to_end(&mut value),
+            false => File::open(path).and_then(|file| file.take(VALUE_BYTES_MAX + 1).read_to_end(&mut value)),
+        };
+        match read.map_err(|error| format!("{}: cannot read it: {error}", path.display()))? as u64 {
+            ..=VALUE_BYTES_MAX => Ok(value.into()),
+            _ => Err(format!("{}: no value can have more than {VALUE_BYTES_MAX} bytes", path.display())),
+        }
+    }
+}
+
+pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode, String> {
+    let PutArgs { target, options: WriteArgs { vclock, w }, .. } = args;
+    let (mut vclock, mut replaced) = (vclock.clone(), None);
+    let mut datatype = datatype_of_bucket(client, target).await?;
+    if vclock.is_none() && !args.blind {
+        let found = target.read(client, "").await.map_err(|why| format!("{why}; nothing was written"))?;
+        datatype = datatype.or(found.datatype().map(str::to_owned));
+        (vclock, replaced) = (found.vclock, Some(found.versions.len()));
+    }
+    if let Some(kind) = datatype {
+        let path = target.path(if target.is_typed() { "datatypes" } else { "counters" });
+        return Err(format!(
+            "{target} is a {kind}, and takes no plain value; POST a change to {client}{path}"
+        ));
+    }
+    let named =
+        |prefix: &str, (name, value): &(String, String)| (format!("x-riak-{prefix}-{name}"), value.clone());
+    let indexes = args.index.iter().map(|pair| named("index", pair));
+    let custom: Vec<(String, String)> =
+        indexes.chain(args.meta.iter().map(|pair| named("meta", pair))).collect();
+    let default_type = if args.file.is_some() { "application/octet-stream" } else { "text/plain" };
+    let mut headers = vec![("content-type", args.content_type.as_deref().unwrap_or(default_type))];
+    headers.extend(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
+    headers.extend(custom.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let (path, bytes) = (target.path("keys") + &query("w", w.as_deref()), value.len());
+    let response = client.send_with(Method::PUT, &path, &headers, value).await?;
+    if !response.status().is_success() {
+        return Err(with_doubt(client.failure_of_riak(&response), &response));
+    }
+    if json {
+        return print_success(&to_json(&target.json(json!({ "bytes": bytes, "replaced": replaced }))));
+    }
+    let replaced =
+        replaced.filter(|count| *count > 0).map(|it| format!(" in place of {}", counted(it, "version")));
+    print_success(&format!("wrote {} to {target}{}", counted(bytes, "byte"), replaced.unwrap_or_default()))
+}
+
+/// Returns `None` also if the user may not read the properties.
+async fn datatype_of_bucket(client: &Client, target: &KeyArgs) -> Result<Option<String>, String> {
+    if !target.is_typed() {
+        return Ok(None);
+    }
+    let response =
+        client.send_with(Method::GET, &(target.bucket_path() + "/props"), &[], Bytes::new()).await?;
+    let shown: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    Ok(shown["props"]["datatype"].as_str().map(str::to_owned))
+}
+
+pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode, String> {
+    let DeleteArgs { target, options: WriteArgs { vclock, w } } = args;
+    let headers = Vec::from_iter(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
+    let path = target.path("keys") + &query("w", w.as_deref());
+    let response = client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await?;
+    let is_deleted = response.status().is_success();
+    if !is_deleted && !is_not_found(&response) {
+        return Err(with_doubt(client.failure_of_riak(&response), &response));
+    }
+    if json {
+        print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
+    } else if is_deleted {
+        let part = if vclock.is_some() { "the versions of this vclock of " } else { "" };
+        print_line(&format!("deleted {part}{target}"));
+    } else {
+        print_progress(&format!("cartwheel: {target} has no value"));
+    }
+    Ok(if is_deleted { ExitCode::SUCCESS } else { NOT_FOUND.into() })
+}
+
+fn with_doubt(why: String, response: &http::Response<Bytes>) -> String {
+    let is_open = response.status().is_server_error() && !why.contains("nothing was");
+    if is_open { format!("{why}; the write may still take effect") } else { why }
+}

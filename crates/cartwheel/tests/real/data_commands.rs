@@ -1,0 +1,151 @@
+//! Tests the commands for keys and buckets, as an operator types them.
+
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::process::{Command, Output};
+
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, Node, cartwheel, wait_until};
+use crate::http::{self, send};
+
+pub const JSON: (&str, &str) = ("Content-Type", "application/json");
+
+pub fn command_at(node: &Node, words: &[&str]) -> Command {
+    let mut command = cartwheel();
+    command.args(words).env("CARTWHEEL_NODE", format!("http://{}", node.http));
+    command
+}
+
+/// Returns the standard output and the standard error of a command that must end with `status`.
+pub fn run(node: &Node, words: &[&str], status: i32) -> (String, String) {
+    let Output { status: ended, stdout, stderr } = command_at(node, words).output().expect("the binary");
+    let [out, error] = [stdout, stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+    assert_eq!(ended.code(), Some(status), "{words:?}: {out}{error}");
+    (out, error)
+}
+
+pub fn run_json(node: &Node, words: &[&str], status: i32) -> Value {
+    serde_json::from_str(&run(node, &[words, &["--json"]].concat(), status).0).expect("JSON")
+}
+
+pub fn create_type(cluster: &Cluster, name: &str, props: &Value) {
+    let props = json!({ "props": props }).to_string();
+    run(&cluster.nodes[0], &["admin", "bucket-type", "create", name, &props], 0);
+    run(&cluster.nodes[0], &["admin", "bucket-type", "activate", name], 0);
+    wait_for_type(cluster, name);
+}
+
+pub fn wait_for_type(cluster: &Cluster, name: &str) {
+    let knows =
+        |node: &Node| http::get(node.http, &format!("/types/{name}/props")).expect("answered").status == 200;
+    wait_until("every node knows the type", || cluster.nodes.iter().all(knows));
+}
+
+pub fn set_props(node: &Node, bucket: &str, props: &Value) {
+    let body = json!({ "props": props }).to_string();
+    let response = send(node.http, "PUT", &format!("/buckets/{bucket}/props"), &[JSON], &body);
+    assert_eq!(response.expect("answered").status, 204);
+}
+
+pub fn props(node: &Node, bucket: &str) -> Value {
+    let response = http::get(node.http, &format!("/buckets/{bucket}/props")).expect("answered");
+    serde_json::from_str::<Value>(&response.body).expect("JSON")["props"].take()
+}
+
+#[test]
+fn a_key_is_written_read_and_deleted() {
+    let cluster = Cluster::of_three();
+    let (node, key) = (&cluster.nodes[0], "a b+c/ä?%");
+    assert!(run(node, &["get", "carts", key], 3).1.contains("has no value"));
+    run(
+        node,
+        &["put", "carts", key, "milk", "--index", "owner_bin=alice", "--meta", "shop=7", "-w", "all"],
+        0,
+    );
+    assert_eq!(run(node, &["get", "carts", key], 0).0, "milk");
+    let first = run_json(node, &["get", "carts", key], 0);
+    assert_eq!(first["values"][0]["indexes"], json!({ "owner_bin": "alice" }));
+    assert_eq!(first["values"][0]["meta"], json!({ "shop": "7" }));
+    run(node, &["put", "carts", key, "eggs\x1b[2J", "--blind", "-w", "all"], 0);
+    let shown = run(node, &["get", "carts", key], 4).0;
+    assert!(shown.contains("\nmilk\n") && shown.contains("\neggs\\x1b[2J\n"), "{shown}");
+    let size = run_json(node, &["bucket", "size", "carts"], 0);
+    assert_eq!([&size["keys"], &size["keys_with_siblings"], &size["bytes"]], [1, 1, 12]);
+    let vtag = first["values"][0]["vtag"].as_str().expect("a tag");
+    assert_eq!(run(node, &["get", "carts", key, "--vtag", vtag], 0).0, "milk");
+    run(node, &["delete", "carts", key, "--vclock", first["vclock"].as_str().expect("a vclock")], 0);
+    assert!(run(node, &["get", "carts", key], 4).0.contains("eggs"), "the delete has not seen it");
+    assert_eq!(run_json(node, &["put", "carts", key, "rice"], 0)["replaced"], 2);
+    assert_eq!(run(node, &["get", "carts", key], 0).0, "rice");
+    run(node, &["delete", "carts", key], 0);
+    run(node, &["delete", "carts", key], 3);
+    assert!(run(node, &["get", "carts", key, "--type", "none"], 1).1.contains("none"));
+    run(node, &["delete", "carts", ""], 2);
+}
+
+#[test]
+fn bytes_and_data_types_come_back_as_they_are() {
+    let cluster = Cluster::of_three();
+    let (node, file, key) =
+        (&cluster.nodes[0], cluster.dir.path().join("value"), OsStr::from_bytes(b"\xff\n"));
+    std::fs::write(&file, b"\x00\xfe").expect("written");
+    let put = command_at(node, &["put", "-w", "all", "files"]).arg(key).arg("--file").arg(&file).output();
+    assert!(put.expect("the binary").status.success());
+    assert_eq!(
+        command_at(node, &["get", "files"]).arg(key).output().expect("the binary").stdout,
+        b"\x00\xfe"
+    );
+    assert_eq!(run(node, &["keys", "files"], 0).0, "\\xff\\n\n");
+    assert_eq!(run_json(node, &["keys", "files"], 0), json!([{ "base64": "/wo=" }]));
+    assert_eq!(command_at(node, &["keys", "files", "-0"]).output().expect("the binary").stdout, b"\xff\n\0");
+    create_type(&cluster, "sets", &json!({ "datatype": "set" }));
+    send(node.http, "POST", "/types/sets/buckets/b/datatypes/k", &[JSON], r#"{"add":"milk"}"#)
+        .expect("answered");
+    assert_eq!(run_json(node, &["get", "b", "k", "-t", "sets"], 0)["value"], json!(["milk"]));
+    assert!(run(node, &["put", "b", "new", "x", "-t", "sets"], 1).1.contains("is a set"));
+}
+
+#[test]
+fn a_bucket_of_several_pages_is_listed_counted_and_deleted() {
+    let cluster = Cluster::of_three();
+    let node = &cluster.nodes[0];
+    set_props(node, "old", &json!({ "w": "all", "alow_mult": false }));
+    wait_until("the log names the typing error", || node.log().contains("(did you mean allow_mult?)"));
+    let keys: Vec<String> = (0..600).map(|number| format!("k{number:03}")).collect();
+    for key in &keys {
+        assert_eq!(
+            http::put(node.http, &format!("/buckets/old/keys/{key}"), None, "abc").expect("answered").status,
+            204
+        );
+    }
+    run(node, &["put", "other", "k", "stays", "-w", "all"], 0);
+    assert_eq!(run_json(node, &["keys", "old"], 0), json!(keys));
+    assert_eq!(run_json(node, &["keys", "old", "--prefix", "k05"], 0), json!(keys[50..60]));
+    assert_eq!(run(node, &["bucket", "list"], 0).0, "old\nother\n");
+    assert_eq!(run_json(node, &["bucket", "size", "old"], 0)["bytes"], 1_800);
+    assert!(run(node, &["bucket", "delete", "old"], 2).1.contains("--yes"));
+    assert_eq!(run_json(node, &["bucket", "delete", "old", "--yes"], 0)["keys"], 600);
+    assert_eq!(run_json(node, &["bucket", "size", "old"], 0)["keys"], 0);
+    assert_eq!(props(node, "old")["alow_mult"], Value::Null);
+    assert_eq!(run(node, &["get", "other", "k"], 0).0, "stays");
+}
+
+#[test]
+fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
+    let mut cluster = Cluster::of_three();
+    run(&cluster.nodes[0], &["put", "carts", "alice", "milk", "-w", "all"], 0);
+    for node in &cluster.nodes {
+        wait_until("the node has its data", || {
+            node.status()["fetches"] == 0 && node.status()["recovering"] == 0
+        });
+    }
+    run(&cluster.nodes[0], &["cluster", "backup", "monday", "--all"], 0);
+    for node in &cluster.nodes {
+        let verified = run(node, &["backup", "verify", node.backup("monday").to_str().expect("text")], 0).0;
+        assert!(verified.contains("1 record"), "{verified}");
+    }
+    cluster.nodes[2].kill();
+    assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("it lacks n3"));
+    assert!(cluster.nodes[1].backup("tuesday").is_dir());
+}

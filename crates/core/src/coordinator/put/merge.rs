@@ -1,0 +1,39 @@
+//! Stores a state whose versions have their dots already. Any node can coordinate that, because it issues no dot.
+
+use alloc::sync::Arc;
+use alloc::vec;
+
+use super::{PutRequest, Puts, WaitingCaller};
+use crate::boundary::ClientError;
+use crate::coordinator::Caller;
+use crate::coordinator::quorum::Needs;
+use crate::cx::Cx;
+use crate::id::{CallId, RequestId};
+use crate::key::Key;
+use crate::replica::Write;
+use crate::time::Instant;
+use crate::version::{Context, Siblings, Value};
+
+impl Puts {
+    pub fn merge(
+        &mut self,
+        cx: &mut Cx,
+        (call, request): (CallId, RequestId),
+        (key, state): (Key, Siblings),
+        needs: Needs,
+        expires_at: Instant,
+    ) -> Result<(), ClientError> {
+        if !cx.storage_has_room_for_values() {
+            return Err(cx.too_many_values());
+        }
+        if needs.total <= 1 {
+            cx.env.lone_writes.on_put(cx.env.boot.number);
+        }
+        // This write only names the put. A put that begins with its state never applies it.
+        let (context, value) = (Context::EMPTY, Value::Tombstone.into());
+        let write = Arc::new(Write { request, context, value, written_at: cx.now.wall });
+        let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at }];
+        self.replicate(cx, callers, PutRequest::new(key, write, needs, expires_at), (state, None), &[]);
+        Ok(())
+    }
+}

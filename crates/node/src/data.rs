@@ -1,0 +1,228 @@
+//! Defines the requests and responses under `/cartwheel/data/`, and the lines of an export. This module has no side effects.
+
+use std::fmt::{self, Write};
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use cartwheel_core::Key;
+use cartwheel_core::membership::Bucket;
+use cartwheel_core::replica::Record;
+use cartwheel_core::version::{Siblings, Value};
+use cartwheel_riak::content::Content;
+use cartwheel_riak::index::find_too_long;
+use cartwheel_wire::limits::{KEY_BYTES_MAX, MESSAGE_BYTES_MAX};
+use cartwheel_wire::{decode_record, encode_record, key_fits};
+use serde::{Deserialize, Serialize};
+use serde_json::Map;
+
+/// The maximum number of keys in a page, and in one request of an import.
+pub const KEYS_PER_REQUEST_MAX: usize = 512;
+/// The largest record fits, in base64.
+pub const LINE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 3 * 4;
+
+/// Bytes of a client. In JSON they are a string if they are UTF-8, and else `{"base64": "..."}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "JsonBytes", into = "JsonBytes")]
+pub struct UserBytes(pub Vec<u8>);
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged, expecting = "a name must be a string, or {\"base64\": \"...\"}")]
+enum JsonBytes {
+    Text(String),
+    Binary { base64: String },
+}
+
+impl From<UserBytes> for JsonBytes {
+    fn from(UserBytes(bytes): UserBytes) -> Self {
+        String::from_utf8(bytes).map_or_else(
+            |error| Self::Binary { base64: BASE64_STANDARD.encode(error.as_bytes()) },
+            Self::Text,
+        )
+    }
+}
+
+impl TryFrom<JsonBytes> for UserBytes {
+    type Error = base64::DecodeError;
+
+    fn try_from(json: JsonBytes) -> Result<Self, Self::Error> {
+        match json {
+            JsonBytes::Text(text) => Ok(Self(text.into_bytes())),
+            JsonBytes::Binary { base64 } => BASE64_STANDARD.decode(base64).map(Self),
+        }
+    }
+}
+
+impl From<&[u8]> for UserBytes {
+    fn from(bytes: &[u8]) -> Self {
+        Self(bytes.to_vec())
+    }
+}
+
+impl UserBytes {
+    pub fn default_type() -> Self {
+        Key::DEFAULT_TYPE.into()
+    }
+}
+
+/// Escapes control characters and invalid UTF-8, so that the text cannot steer a terminal. `{:#}` keeps line feeds and tabs.
+impl fmt::Display for UserBytes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for chunk in self.0.utf8_chunks() {
+            for letter in chunk.valid().chars() {
+                if !letter.is_control() || (f.alternate() && matches!(letter, '\n' | '\t')) {
+                    f.write_char(letter)?;
+                } else {
+                    write!(f, "{}", letter.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii())?;
+                }
+            }
+            write!(f, "{}", chunk.invalid().escape_ascii())?;
+        }
+        Ok(())
+    }
+}
+
+/// Selects a page of the keys of a bucket, or of the buckets of a type.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PageRequest {
+    #[serde(rename = "type", default = "UserBytes::default_type")]
+    pub bucket_type: UserBytes,
+    pub bucket: Option<UserBytes>,
+    /// Only keys that begin with this count.
+    pub prefix: Option<UserBytes>,
+    /// The `next` of the page before.
+    pub after: Option<UserBytes>,
+}
+
+impl PageRequest {
+    pub fn first(bucket_type: UserBytes, bucket: Option<UserBytes>) -> Self {
+        Self { bucket_type, bucket, prefix: None, after: None }
+    }
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Page<T> {
+    pub found: T,
+    /// `None`: this is the last page.
+    pub next: Option<UserBytes>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketSize {
+    pub keys: u64,
+    /// The keys for which a client gets more than one version.
+    pub keys_with_siblings: u64,
+    /// The size of all values, once, without their metadata.
+    pub bytes: u64,
+}
+
+impl std::ops::AddAssign for BucketSize {
+    fn add_assign(&mut self, other: Self) {
+        self.keys += other.keys;
+        self.keys_with_siblings += other.keys_with_siblings;
+        self.bytes += other.bytes;
+    }
+}
+
+/// The properties that were set for a bucket type, or for one of its buckets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PropsLine {
+    #[serde(rename = "type")]
+    pub bucket_type: UserBytes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<UserBytes>,
+    /// Only a bucket type has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub active: Option<bool>,
+    pub props: Map<String, serde_json::Value>,
+}
+
+/// A key with its whole state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeyLine {
+    #[serde(rename = "type")]
+    pub bucket_type: UserBytes,
+    pub bucket: UserBytes,
+    pub key: UserBytes,
+    /// The versions as a store encodes them, in base64. So every field of a version travels.
+    pub versions: String,
+    /// The checksum of the encoded versions. Replicas compare only dots, so they would never notice another value under the same dot.
+    pub crc32c: u32,
+}
+
+impl KeyLine {
+    pub(crate) fn encode(key: &Key, siblings: Siblings) -> Result<Self, String> {
+        let bytes = encode_record(&Record { siblings, ..Record::default() });
+        let bytes = bytes.map_err(|error| format!("{key}: {error}"))?;
+        Ok(Self {
+            bucket_type: key.bucket_type().into(),
+            bucket: key.bucket().into(),
+            key: key.key().into(),
+            versions: BASE64_STANDARD.encode(&bytes),
+            crc32c: crc32c::crc32c(&bytes),
+        })
+    }
+
+    /// Refuses what no client could have written.
+    pub(crate) fn decode(&self) -> Result<(Key, Siblings), String> {
+        let key = Key::typed(&self.bucket_type.0, &self.bucket.0, &self.key.0);
+        if key.bucket().is_empty() || key.key().is_empty() || !key_fits(&key) {
+            return Err(format!("bucket and key must not be empty, and have at most {KEY_BYTES_MAX} bytes"));
+        }
+        let bytes = BASE64_STANDARD.decode(&self.versions);
+        let bytes = bytes.map_err(|error| format!("the versions of {key} are not in base64: {error}"))?;
+        if crc32c::crc32c(&bytes) != self.crc32c {
+            return Err(format!("the versions of {key} do not match their checksum"));
+        }
+        let (length, undecodable) =
+            (bytes.len(), |why| format!("the versions of {key} cannot be decoded: {why}"));
+        let record = decode_record(bytes.into()).map_err(|error| undecodable(error.to_string()))?;
+        // The decoder skips fields that it does not know.
+        if encode_record(&record).is_ok_and(|known| known.len() < length) {
+            return Err(format!(
+                "the versions of {key} have fields that this release would lose; upgrade it"
+            ));
+        }
+        if !record.siblings.is_found() {
+            return Err(format!("{key} has no value"));
+        }
+        for version in record.siblings.versions() {
+            let Value::Data(data) = &version.value else { continue };
+            let content = Content::from_data(data).map_err(|error| undecodable(error.to_string()))?;
+            if find_too_long(&content, &key).is_some() {
+                return Err(format!("an index entry of {key} is too long"));
+            }
+        }
+        Ok((key, record.siblings))
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ImportRequest {
+    pub lines: Vec<KeyLine>,
+    /// This is true if keys that were deleted since the export are written again.
+    #[serde(default)]
+    pub undelete: bool,
+}
+
+/// What an import has done with one key. The response lists them in order, and ends with the first one that is refused.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ImportOutcome {
+    Imported,
+    /// The cluster had these versions already.
+    Unchanged,
+    /// Later writes have replaced these versions, and stay.
+    Outdated,
+    /// The key was deleted later, and stays so.
+    Deleted,
+    Undeleted,
+    Refused(String),
+}
+
+pub(crate) fn bucket_of(request: &PageRequest) -> Option<Bucket> {
+    Some(Bucket { bucket_type: request.bucket_type.0.clone(), name: request.bucket.clone()?.0 })
+}

@@ -1,0 +1,226 @@
+//! Implements the requests under `/cartwheel/data/`, which work through a bucket page by page. The node keeps nothing between
+//! two pages, so a caller can repeat each one, and at any node.
+
+mod import;
+
+use cartwheel_core::coverage::{CoverageError, Entry, Listing, Query, Span};
+use cartwheel_core::id::RequestId;
+use cartwheel_core::membership::Bucket;
+use cartwheel_core::version::Value;
+use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
+use cartwheel_riak::content::Content;
+use cartwheel_riak::serve::shown_to_client;
+use http::Method;
+use http::request::Parts;
+use tokio::sync::oneshot;
+
+use super::admin::{json, no_such_page, not_allowed, parse_up_to};
+use super::body::RequestBody;
+use super::{RequestFailure, Response};
+use crate::client_api::{ClientApi, new_request_id};
+use crate::cluster::AdminError;
+use crate::data::{
+    BucketSize, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page, PageRequest, UserBytes,
+    bucket_of,
+};
+use crate::listing::ListingParts;
+use crate::security::{Access, Action, Origin, Principal, Reauthorization};
+use crate::server::ClientCall;
+
+/// The longest names fit, even if JSON escapes each of their bytes.
+const PAGE_REQUEST_BYTES_MAX: usize = 512 << 10;
+/// A page takes no further keys once their values have this size.
+const PAGE_BYTES_MAX: u64 = 4 << 20;
+/// The maximum number of gets or puts that one request runs at a time.
+const CALLS_MAX: usize = 64;
+
+impl ClientApi {
+    /// `path` is the path after `/cartwheel/data/`.
+    pub(super) async fn handle_data_request(
+        &self,
+        (head, path): (&Parts, &str),
+        body: &mut RequestBody,
+        principal: &Principal,
+        origin: &Origin,
+    ) -> Result<Response, RequestFailure> {
+        let action = match path {
+            "buckets" => Action::ListBuckets,
+            "keys" => Action::ListKeys,
+            "size" | "export" => Action::ReadBucket,
+            "delete" => Action::DeleteKeys,
+            "import" => Action::WriteObject,
+            _ => return Err(no_such_page(&format!("data/{path}")).into()),
+        };
+        if head.method != Method::POST {
+            return Ok(not_allowed("POST"));
+        }
+        if path == "import" {
+            // An import writes versions under the dots of others.
+            principal.authorize(&Access::to(Action::Administer))?;
+            let (request, _memory): (ImportRequest, _) =
+                parse_up_to(&self.bodies, head, body, LINE_BYTES_MAX).await?;
+            for KeyLine { bucket_type, bucket, .. } in &request.lines {
+                let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
+                principal.authorize(&Access::to_bucket(action, bucket))?;
+            }
+            return Ok(json(&self.import(request).await?)?);
+        }
+        let (request, _): (PageRequest, _) =
+            parse_up_to(&self.bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+        let access = match (bucket_of(&request), action) {
+            (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
+            (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
+            _ => {
+                return Err(AdminError::new("invalid", "each request but `buckets` must name a bucket").into());
+            }
+        };
+        principal.authorize(&access)?;
+        let names = self.names(&request, Reauthorization::new(&self.gate, origin, principal, access)).await?;
+        let Some(bucket) = bucket_of(&request).filter(|_| action != Action::ListKeys) else {
+            return Ok(json(&names)?);
+        };
+        let Page { found, next } = self.read_page(&bucket, names).await?;
+        if path == "export" {
+            let lines = found.into_iter().map(|(key, answer)| KeyLine::encode(&key, answer.siblings));
+            let lines: Result<Vec<KeyLine>, String> = lines.collect();
+            return Ok(json(&Page { found: lines.map_err(|why| AdminError::new("invalid", why))?, next })?);
+        }
+        if action == Action::DeleteKeys {
+            self.delete_all(&found).await?;
+        }
+        let mut size = BucketSize::default();
+        found.into_iter().for_each(|(_, answer)| size += size_of_key(answer));
+        Ok(json(&Page { found: size, next })?)
+    }
+
+    async fn names(
+        &self,
+        request: &PageRequest,
+        reauthorization: Reauthorization,
+    ) -> Result<Page<Vec<UserBytes>>, RequestFailure> {
+        let prefix = request.prefix.clone().map_or_else(Vec::new, |prefix| prefix.0);
+        let query = match bucket_of(request) {
+            Some(bucket) => Query::Keys { bucket, span: Span { from: prefix.clone().into(), to: None } },
+            None => Query::Buckets { bucket_type: request.bucket_type.0.clone().into() },
+        };
+        let after = request.after.clone().map(|after| Entry { term: Vec::new().into(), key: after.0.into() });
+        let is_too_long = |name: &[u8]| name.len() > cartwheel_wire::limits::KEY_BYTES_MAX;
+        let names = [
+            Some(&request.bucket_type),
+            request.bucket.as_ref(),
+            request.prefix.as_ref(),
+            request.after.as_ref(),
+        ];
+        if names.into_iter().flatten().any(|name| is_too_long(&name.0)) {
+            return Err(AdminError::new("invalid", "a name is longer than any key can be").into());
+        }
+        let listing = Listing { query, after, limit: Some(KEYS_PER_REQUEST_MAX as u32), timeout: None };
+        let failed = |error| -> RequestFailure {
+            match error {
+                CoverageError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
+                _ => AdminError::new("unavailable", error.to_string()).into(),
+            }
+        };
+        let mut parts = ListingParts::begin(self, reauthorization, listing, None).await.map_err(failed)?;
+        let mut found: Vec<UserBytes> = Vec::new();
+        while let Some(part) = parts.next().await? {
+            found.extend(part.map_err(failed)?.iter().map(|entry| entry.key[..].into()));
+        }
+        let next =
+            found.last().filter(|last| found.len() == KEYS_PER_REQUEST_MAX && may_follow(last, &prefix));
+        let next = next.cloned();
+        found.retain(|name| name.0.starts_with(&prefix));
+        Ok(Page { found, next })
+    }
+
+    /// Reads the listed keys until the page is full. Keys that were deleted meanwhile are left out.
+    async fn read_page(
+        &self,
+        bucket: &Bucket,
+        names: Page<Vec<UserBytes>>,
+    ) -> Result<Page<Vec<(Key, Answer)>>, AdminError> {
+        let key = |name: &UserBytes| Key::typed(&bucket.bucket_type, &bucket.name, &name.0);
+        let keys: Vec<Key> = names.found.iter().map(key).collect();
+        let (mut found, mut done, mut bytes) = (Vec::new(), 0, 0);
+        while done < keys.len() {
+            if bytes >= PAGE_BYTES_MAX {
+                return Ok(Page { found, next: Some(keys[done - 1].key().into()) });
+            }
+            // The size of a value is unknown before it is read. So a page begins with few gets at a time.
+            let room = ((PAGE_BYTES_MAX - bytes) * done as u64 / bytes.max(1)) as usize;
+            let some = &keys[done..keys.len().min(done + room.min(3 * done).clamp(1, CALLS_MAX))];
+            for (key, mut answer) in some.iter().zip(self.read_all(some).await?) {
+                if answer.siblings.is_empty() {
+                    // The home that has listed the key may be the only one that has it so far.
+                    let any_copy = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..majority() };
+                    let any_copy = ClientOp::Get(ReadOptions { pr: None, ..any_copy });
+                    answer = self.run_all(vec![(key.clone(), any_copy)]).await?.remove(0);
+                }
+                bytes += answer.siblings.value_bytes();
+                found.extend(answer.siblings.is_found().then(|| (key.clone(), answer)));
+            }
+            done += some.len();
+        }
+        Ok(Page { found, next: names.next })
+    }
+
+    async fn read_all(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
+        self.run_all(keys.iter().map(|key| (key.clone(), ClientOp::Get(majority()))).collect()).await
+    }
+
+    /// Each delete has the context of its read, so a write that came later survives.
+    async fn delete_all(&self, found: &[(Key, Answer)]) -> Result<(), AdminError> {
+        let delete = |(key, answer): &(Key, Answer)| {
+            let (context, options) = (answer.context(), WriteOptions::default());
+            (key.clone(), ClientOp::Put { context, value: Value::Tombstone, options })
+        };
+        for some in found.chunks(CALLS_MAX) {
+            self.run_all(some.iter().map(delete).collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the operations at the same time. The answers have the versions as the core returns them, without merged data types.
+    async fn run_all(&self, ops: Vec<(Key, ClientOp)>) -> Result<Vec<Answer>, AdminError> {
+        let stopping = || AdminError::new("stopping", "the node is stopping");
+        let mut responses = Vec::new();
+        for (key, op) in ops {
+            let (answer, response) = oneshot::channel();
+            let call = ClientCall { request: new_request_id(), key: key.clone(), op, timeout: None, answer };
+            self.client_calls.send(call).await.map_err(|_| stopping())?;
+            responses.push((key, response));
+        }
+        let mut answers = Vec::new();
+        for (key, response) in responses {
+            let failed = |error: ClientError| AdminError::new("unavailable", format!("{key}: {error}"));
+            answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?);
+        }
+        Ok(answers)
+    }
+}
+
+/// Asks for the R of the bucket, and at least for a majority of the homes.
+fn majority() -> ReadOptions {
+    ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() }
+}
+
+/// Returns whether names with `prefix` can come after `name`.
+fn may_follow(name: &UserBytes, prefix: &[u8]) -> bool {
+    name.0.starts_with(prefix) || name.0[..] < *prefix
+}
+
+fn no_type(name: &[u8]) -> String {
+    format!("there is no active bucket type {}", UserBytes::from(name))
+}
+
+fn size_of_key(answer: Answer) -> BucketSize {
+    let shown = shown_to_client(answer, RequestId(0)).siblings;
+    let bytes = shown.versions().iter().map(|version| match &version.value {
+        Value::Data(data) => {
+            Content::from_data(data).map_or(data.len(), |content| content.value.len()) as u64
+        }
+        Value::DataType(value) => value.value_bytes(),
+        Value::Tombstone => 0,
+    });
+    BucketSize { keys: 1, keys_with_siblings: (shown.versions().len() > 1).into(), bytes: bytes.sum() }
+}

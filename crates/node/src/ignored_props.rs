@@ -1,0 +1,59 @@
+//! Logs properties that have no effect. Riak accepts any name, so the response cannot tell a client of its typing error.
+
+use cartwheel_core::AdminOp;
+
+/// The properties that have an effect.
+const EFFECTIVE: [&str; 15] = [
+    "allow_mult",
+    "basic_quorum",
+    "datatype",
+    "dw",
+    "hll_precision",
+    "last_write_wins",
+    "n_val",
+    "node_confirms",
+    "notfound_ok",
+    "pr",
+    "pw",
+    "r",
+    "ttl",
+    "w",
+    "write_once",
+];
+/// Every bucket shows these, so clients that send back what they have read set them without meaning to.
+const SHOWN: [&str; 8] = [
+    "big_vclock",
+    "dvv_enabled",
+    "old_vclock",
+    "repl",
+    "rw",
+    "small_vclock",
+    "sync_on_write",
+    "young_vclock",
+];
+
+/// Returns a line for the log if `op` sets a property without effect.
+pub(crate) fn warning(op: &AdminOp) -> Option<String> {
+    let (owner, props) = match op {
+        AdminOp::SetProps { bucket, props } => (format!("bucket {bucket}"), props),
+        AdminOp::CreateType { name, props } | AdminOp::SetTypeProps { name, props } => {
+            (format!("bucket type {}", name.escape_ascii()), props)
+        }
+        _ => return None,
+    };
+    let names = props.others.iter().map(|(name, _)| String::from_utf8_lossy(name));
+    let describe = |name: &str| match nearest(name) {
+        Some(nearest) => format!("{name:?} (did you mean {nearest}?)"),
+        None => format!("{name:?}"),
+    };
+    let names: Vec<String> =
+        names.filter(|name| !SHOWN.contains(&&**name)).map(|name| describe(&name)).collect();
+    (!names.is_empty()).then(|| format!("{owner}: stored, but without effect: {}", names.join(", ")))
+}
+
+fn nearest(name: &str) -> Option<&'static str> {
+    let name = name.to_lowercase();
+    let similarity = |known: &str| strsim::normalized_damerau_levenshtein(&name, known);
+    let nearest = EFFECTIVE.into_iter().max_by(|a, b| similarity(a).total_cmp(&similarity(b)));
+    nearest.filter(|nearest| similarity(nearest) >= 0.5)
+}

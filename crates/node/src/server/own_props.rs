@@ -1,0 +1,37 @@
+//! Lists the properties that operators have set, for an export. Defaults are left out, because they belong to the cluster.
+
+use cartwheel_core::membership::Props;
+use cartwheel_riak::props::{Owner, OwnerProps, read, render};
+use serde_json::{Map, Value};
+
+use super::Server;
+use crate::data::PropsLine;
+
+impl Server {
+    /// Returns the bucket types first, and then the buckets that have properties.
+    pub(super) fn own_props(&self) -> Vec<PropsLine> {
+        let status = self.node.status();
+        let cluster = status.cluster();
+        let set_props = |owner: &Owner, own: &Props| -> Map<String, Value> {
+            let is_set = |(name, value): &(String, Value)| {
+                let one = read(&Map::from_iter([(name.clone(), value.clone())]), cluster.n);
+                one.is_ok_and(|one| one != Props::default() && one.over(own) == *own)
+            };
+            render(owner, &OwnerProps::of(&status, owner, String::new())).into_iter().filter(is_set).collect()
+        };
+        let types = cluster.types.iter().map(|(name, it)| PropsLine {
+            bucket_type: name[..].into(),
+            bucket: None,
+            active: Some(it.is_active),
+            props: set_props(&Owner::Type(name.clone()), &it.props.value),
+        });
+        let buckets = cluster.props.iter().filter(|(_, it)| it.value != Props::default());
+        let buckets = buckets.map(|(bucket, it)| PropsLine {
+            bucket_type: bucket.bucket_type[..].into(),
+            bucket: Some(bucket.name[..].into()),
+            active: None,
+            props: set_props(&Owner::Bucket(bucket.clone()), &it.value),
+        });
+        types.chain(buckets).collect()
+    }
+}
