@@ -132,11 +132,10 @@ pub struct RunningNode {
 /// The future is boxed, so that the whole node is compiled with this crate. The caller's crate would otherwise compile
 /// its code again, and run it with the caller's optimization.
 pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNode, StartError>> + Send>> {
-    Box::pin(bind_and_open(settings))
+    Box::pin(bind_and_open(settings.of_data()))
 }
 
 async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
-    let settings = settings.of_data();
     let http = listen("http", settings.file.http).await?;
     let peer = listen("peer", settings.file.peer).await?;
     let https = listen_if_set("https", settings.file.https).await?;
@@ -177,8 +176,8 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_bytes_max: file.header_bytes_max as usize,
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
-    let roster = peers.roster.clone();
-    let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: Arc::downgrade(&api) };
+    let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
+    let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, security, current_n);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());

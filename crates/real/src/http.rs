@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_http::{Connection, versions};
 use cartwheel_sim::scenario::Span;

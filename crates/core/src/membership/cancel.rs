@@ -71,7 +71,7 @@ mod tests {
         let seen = cluster.ring.version();
         for node in Vec::from_iter(cluster.active()) {
             cluster.members.update(node, |it| {
-                (it.progress.seen, it.progress.received) = (seen, (0..8).map(Partition).collect())
+                (it.progress.seen, it.progress.received) = (seen, (0..8).map(Partition).collect());
             });
         }
         cluster.take_steps();

@@ -132,6 +132,7 @@ impl Machines {
         if !cx.env.cluster.has_type(key.bucket_type()) {
             return Err(ClientError::NoType);
         }
+        let props = cx.effective_props(&key);
         let (write, options) = match op {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
@@ -155,7 +156,7 @@ impl Machines {
                 return self.puts.merge(cx, (call, request), (key, siblings), needs, expires_at);
             }
         };
-        let needs = Needs::of_write(&options, &cx.effective_props(&key))?;
+        let needs = Needs::of_write(&options, &props)?;
         let put = PutRequest {
             cluster_n: Some(cx.n()),
             ..PutRequest::new(key, Arc::new(write), needs, expires_at)

@@ -188,7 +188,14 @@ impl ClientApi {
         let mut responses = Vec::new();
         for (key, op) in ops {
             let (answer, response) = oneshot::channel();
-            let call = ClientCall { request: new_request_id(), key: key.clone(), op, timeout: None, answer };
+            let call = ClientCall {
+                request: new_request_id(),
+                key: key.clone(),
+                op,
+                timeout: None,
+                answer,
+                received_at: tokio::time::Instant::now(),
+            };
             self.client_calls.send(call).await.map_err(|_| stopping())?;
             responses.push((key, response));
         }

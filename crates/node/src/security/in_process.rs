@@ -7,7 +7,6 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::{Bytes, BytesMut};
-use cartwheel_riak::http::Defaults;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::{RpbAuthReq, RpbErrorResp};
 use cartwheel_riak::pb::{Request, code};

@@ -417,7 +417,7 @@ impl Simulator<'_> {
             self.note_stored_state(node, key, &change.siblings);
         }
         self.record(|recorder, snapshot| {
-            recorder.record_update(snapshot, node, (key, &before), update, &result)
+            recorder.record_update(snapshot, node, (key, &before), update, &result);
         });
         self.begin_sync(node);
         Ok(result)

@@ -12,7 +12,7 @@ use crate::id::{CallId, RequestId};
 use crate::key::Key;
 use crate::replica::Write;
 use crate::time::Instant;
-use crate::version::{Context, Siblings, Value};
+use crate::version::{Context, Expiry, Siblings, Value};
 
 impl Puts {
     pub fn merge(
@@ -31,9 +31,16 @@ impl Puts {
         }
         // This write only names the put. A put that begins with its state never applies it.
         let (context, value) = (Context::EMPTY, Value::Tombstone.into());
-        let write = Arc::new(Write { request, context, value, written_at: cx.now.wall });
+        let write =
+            Arc::new(Write { request, context, value, written_at: cx.now.wall, expiry: Expiry::NEVER });
         let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at }];
-        self.replicate(cx, callers, PutRequest::new(key, write, needs, expires_at), (state, None), &[]);
+        self.replicate(
+            cx,
+            callers,
+            PutRequest { cluster_n: Some(cx.n()), ..PutRequest::new(key, write, needs, expires_at) },
+            (state, None),
+            &[],
+        );
         Ok(())
     }
 }

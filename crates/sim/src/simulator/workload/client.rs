@@ -27,6 +27,7 @@ pub struct OutgoingRequest {
 }
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "it is only returned, and most steps are requests")]
 pub enum NextStep {
     Ask(OutgoingRequest),
     /// The client begins a visit in this many nanoseconds.

@@ -5,7 +5,7 @@ use cartwheel_check::WriteId;
 use super::lost_writes::loses_data;
 use super::trail::{Event, Store, Trail, strikes};
 use super::{Cause, Mentions, versions};
-use crate::views::trace::Lane;
+use crate::views::trace::{Lane, MessageTrace};
 use crate::views::words::{and, seconds};
 
 pub const HINT: &str = "hint (a note that a home still lacks a write)";
@@ -66,6 +66,17 @@ pub fn returned(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option
     }
     let (_, message) = source.filter(|_| arrival.1.before.is_empty() && arrival.1.after.has(write))?;
     let (own, _) = reapings.iter().rfind(|(it, _)| it.lane == node)?;
+    accepted_late(trail, (event, message), own, cause)
+}
+
+/// The node has stored a version at `event`, although it had reaped the key at `own`.
+fn accepted_late(
+    trail: &Trail,
+    (event, message): (&Event, &MessageTrace),
+    own: &Event,
+    cause: &mut Cause,
+) -> Option<()> {
+    let node = event.lane;
     cause.tell(
         own,
         format!(

@@ -57,7 +57,8 @@ impl Suspects<'_> {
             self.effort.seeds.unwrap_or((runs / variants as u64).clamp(1, SEEDS_MAX))
         };
         if faults.is_empty() {
-            let (seeds, failures) = self.ask_seeds(&[self.scenario.clone()], seeds_for(1, runs))?;
+            let (seeds, failures) =
+                self.ask_seeds(std::slice::from_ref(self.scenario), seeds_for(1, runs))?;
             return Some(format!("The run has no fault, and {}", self.share(failures[0], seeds)));
         }
         let calm = Scenario { fault: Vec::new(), ..self.scenario.clone() };

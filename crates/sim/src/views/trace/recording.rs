@@ -120,7 +120,6 @@ pub(crate) struct Step {
 }
 
 #[derive(Clone, Debug)]
-#[expect(clippy::large_enum_variant, reason = "it is boxed as a whole, and faults are rare")]
 pub(crate) enum Detail {
     Record(RecordChange),
     Fault(Fault),

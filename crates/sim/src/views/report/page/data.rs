@@ -115,20 +115,8 @@ pub fn json(recording: &Recording) -> String {
     let messages =
         Columns::of(["from", "to", "kind", "keys", "text", "sent", "took", "fate", "request"], messages);
     let shown = || (1..).zip(&recording.steps).filter(|(_, step)| !step.what.is_noise());
-    let (mut seq, mut message, mut at) = (0, 0, 0);
-    let steps = shown().map(|(number, step)| {
-        let back = step.message.map_or(0, |index| {
-            let back = message - index as i64;
-            message = message.max(index as i64);
-            back
-        });
-        [
-            step_from(&mut seq, number),
-            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
-            back,
-        ]
-    });
-    let steps = Columns::of(["seq", "what", "back"], steps);
+    let mut at = 0;
+    let steps = step_columns(shown(), &mut whats);
     let notes = shown().filter(|(_, step)| step.message.is_none()).map(|(_, step)| {
         let siblings = step.held.map_or(-1, |held| held.siblings.into());
         let holds = holds(step).map_or(-1, |text| texts.number(text.into()));
@@ -160,6 +148,26 @@ pub fn json(recording: &Recording) -> String {
         keys: keys.items.iter().map(ToString::to_string).collect(),
     };
     serde_json::to_string(&events).expect("events consist of JSON's types")
+}
+
+fn step_columns<'a>(
+    steps: impl Iterator<Item = (i64, &'a Step)>,
+    whats: &mut Table<&'static str>,
+) -> Columns<3> {
+    let (mut seq, mut message) = (0, 0);
+    let rows = steps.map(|(number, step)| {
+        let back = step.message.map_or(0, |index| {
+            let back = message - index as i64;
+            message = message.max(index as i64);
+            back
+        });
+        [
+            step_from(&mut seq, number),
+            whats.number(step.what.name()) * 2 + i64::from(step.message.is_some()),
+            back,
+        ]
+    });
+    Columns::of(["seq", "what", "back"], rows)
 }
 
 /// The nodes come first, then the clients, and then the world.
