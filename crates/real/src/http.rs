@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 use cartwheel_http::{Connection, versions};
 use cartwheel_sim::scenario::Span;
@@ -199,7 +199,6 @@ fn context(vclock: &[u8]) -> Result<Context, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cartwheel_core::version::Expiry;
 
     #[test]
     fn each_part_of_a_response_is_a_version_or_a_tombstone() {

@@ -124,9 +124,12 @@ impl NodeRequests {
 /// Checks whether `shown` is `sent`, apart from values that have expired in between.
 fn is_shown_as(sent: &Siblings, shown: &Siblings) -> bool {
     let is_same = |(sent, shown): (&Version, &Version)| {
-        sent == shown || (shown.has_expired() && *shown == Version { value: Value::Tombstone, ..sent.clone() })
+        sent == shown
+            || (shown.has_expired() && *shown == Version { value: Value::Tombstone, ..sent.clone() })
     };
-    sent == shown || (sent.versions().len() == shown.versions().len() && sent.versions().iter().zip(shown.versions()).all(is_same))
+    sent == shown
+        || (sent.versions().len() == shown.versions().len()
+            && sent.versions().iter().zip(shown.versions()).all(is_same))
 }
 
 #[cfg(test)]
