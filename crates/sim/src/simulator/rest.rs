@@ -59,9 +59,12 @@ impl Simulator<'_> {
         let is_overdue = self.rest.began_ns.is_some_and(|ns| self.now > ns + rest_ns + ACTIVITY_NS_MAX);
         // The run must not end while members pass on a new state of the cluster.
         let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.cluster_states_agree());
-        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped one.
-        if may_end && !self.scenario.cluster.anti_entropy && !self.homes_agree() {
-            self.read_keys(KEYS_PER_CHECK);
+        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped one. With it, a
+        // final read may have dropped a sibling under last-write-wins, and only on the first `n_val` homes.
+        if may_end && !self.homes_agree() {
+            if !self.scenario.cluster.anti_entropy {
+                self.read_keys(KEYS_PER_CHECK);
+            }
             may_end = false;
         }
         if !may_end || rest_ns == 0 {

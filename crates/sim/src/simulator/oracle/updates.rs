@@ -122,7 +122,13 @@ impl Oracle {
         }
         let request = snapshot.truth.own_request_of(write.request, &write.value);
         let is_own = |held: &&Version| snapshot.truth.own_request(held.request, &held.value) == request;
-        let held = before.versions().iter().find(is_own).map(|version| version.dot);
+        // An expired version no longer shows whether a request with its id has the same value.
+        let held = before
+            .versions()
+            .iter()
+            .filter(|held| !held.has_expired())
+            .find(is_own)
+            .map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
         self.dots.on_dot_issued(issued, &mut self.findings);
         let id = snapshot.truth.of_request(request);
