@@ -154,7 +154,7 @@ mod tests {
     use cartwheel_core::id::RequestId;
     use cartwheel_core::replica::Change;
     use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Actor, Policy, Value, Version, VersionVector};
+    use cartwheel_core::version::{Actor, Expiry, Policy, Value, Version, VersionVector};
 
     use super::*;
 
@@ -166,6 +166,7 @@ mod tests {
             request: RequestId(1),
             written_at: WallTime(1),
             value: Value::Tombstone,
+            expiry: Expiry::NEVER,
         }])
     }
 

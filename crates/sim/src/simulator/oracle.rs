@@ -371,7 +371,7 @@ impl Oracle {
                 self.listing.on_refusal(*to);
             }
             Output::Coverage(reply) => {
-                self.listing.on_reply(snapshot, node, reply, &self.expiry, &mut self.findings)
+                self.listing.on_reply(snapshot, node, reply, &self.expiry, &mut self.findings);
             }
             Output::StartOver { .. } => {
                 self.starting_over.insert(node);

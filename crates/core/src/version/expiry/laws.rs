@@ -145,7 +145,7 @@ quickcheck! {
     fn a_counter_counts_each_increment_for_its_time_and_none_twice(steps: Steps) -> bool {
         let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
         let sum = match MergedValue::of_any(&history.read(history.now)).as_ref().map(|value| value.state()) {
-            Some(State::Counter(counter)) => i128::from(counter.value()),
+            Some(State::Counter(counter)) => counter.value(),
             _ => 0,
         };
         let all: i128 = history.writes.iter().map(|(step, _)| 1 << (2 * step)).sum();
