@@ -201,7 +201,6 @@ fn context(vclock: &[u8]) -> Result<Context, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cartwheel_core::version::Expiry;
 
     #[test]
     fn each_part_of_a_response_is_a_version_or_a_tombstone() {
