@@ -60,9 +60,9 @@ pub async fn run(client: &Client, args: &Args, file: Writer, json: bool) -> Resu
     let text = if json { to_json(&exported) } else { text };
     let is_output_taken = is_standard_stream(&args.file) || args.file.as_os_str() == "/dev/stdout";
     if is_output_taken {
-        print_progress(&text)
+        print_progress(&text);
     } else {
-        print_line(&text)
+        print_line(&text);
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -82,7 +82,7 @@ async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Export
     let mut exported = Exported { types, warnings, ..Exported::default() };
     let active = props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type);
     let all_types = || std::iter::once(UserBytes::default_type()).chain(active).collect();
-    let bar = spinner("{human_pos} keys exported, {msg}");
+    let bar = spinner("{human_pos} keys exported{msg}");
     for bucket_type in only_type.map_or_else(all_types, |only| vec![only]) {
         let mut buckets = Pages::new(client, "buckets", PageRequest::first(bucket_type.clone(), None));
         let mut only_bucket = args.bucket.clone().map(|bucket| vec![bucket]);
@@ -97,7 +97,7 @@ async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Export
                     lines.iter().try_for_each(|line| file.write(line))?;
                     exported.keys += lines.len() as u64;
                     bar.set_position(exported.keys);
-                    bar.set_message(format!("{}, at {name}", HumanBytes(file.bytes)));
+                    bar.set_message(format!(", {}, at {name}", HumanBytes(file.bytes)));
                 }
                 exported.buckets += usize::from(exported.keys > keys_before);
             }

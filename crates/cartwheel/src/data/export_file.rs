@@ -204,7 +204,9 @@ fn check_header(text: &[u8]) -> Result<(), String> {
             "the file is compressed; unpack it, for example with `zcat FILE | cartwheel import -`".to_owned()
         }
         (_, b"{") => "each JSON object must be on one line; `jq -c .` writes them so".to_owned(),
-        _ if text.contains(&b'\r') => "its lines end with CR alone; allowed are LF and CRLF".to_owned(),
+        (_, [b'{', ..]) if text.contains(&b'\r') => {
+            "its lines end with CR alone; allowed are LF and CRLF".to_owned()
+        }
         _ => "an export must begin here, with the line that has `cartwheel_export`".to_owned(),
     })
 }

@@ -71,7 +71,9 @@ impl ClientApi {
             (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
             _ => {
-                return Err(AdminError::new("invalid", "each request but `buckets` must name a bucket").into());
+                return Err(
+                    AdminError::new("invalid", "each request but `buckets` must name a bucket").into()
+                );
             }
         };
         principal.authorize(&access)?;
