@@ -96,6 +96,7 @@ async fn cluster(Args { data: Data { data }, restart, .. }: Args, nodes: &[Node]
             for node in nodes {
                 print_line(&format!("{}  protocol buffers: {}", node.name, node.pb));
             }
+            print_line(&format!("status page: http://{}/status", nodes[0].http));
             print_line(&format!(
                 "ready; data, logs and configurations are in {}; Ctrl-C stops the nodes",
                 data.display()

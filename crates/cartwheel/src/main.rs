@@ -13,6 +13,7 @@ mod flight;
 mod fuzz;
 mod manual;
 mod museum;
+mod object;
 mod operations;
 mod output;
 mod paper;
@@ -58,6 +59,11 @@ enum Command {
     Dev(dev::Args),
     /// Show the state of a cluster, and change its members.
     Cluster(cluster::Args),
+    /// Show a key on each of its replicas: versions, vector clocks, hints, and who differs.
+    ///
+    /// The command only reads, and repairs nothing. It needs the permission to get the key. The exit status is 0 if all homes
+    /// have answered and are up to date, and 1 otherwise.
+    Object(object::Args),
     /// Manage a cluster with the commands of `riak admin`.
     Admin(admin::Args),
     /// Measure the performance of a cluster, or compare two clusters.
@@ -134,6 +140,7 @@ fn main() -> ExitCode {
         Command::Serve(args) => serve::run(args),
         Command::Dev(args) => dev::run(args),
         Command::Cluster(args) => cluster::run(args),
+        Command::Object(args) => object::run(&args),
         Command::Admin(args) => admin::run(args),
         Command::Bench(args) => bench::run(&args),
         Command::Cert(command) => cert::run(command),

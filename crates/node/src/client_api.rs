@@ -20,8 +20,9 @@ use tokio::time::timeout;
 
 use crate::cluster::{AdminAnswer, AdminError};
 use crate::http::status_of;
-use crate::metrics::{Metrics, Operation};
+use crate::metrics::{MemoryReport, Metrics, Operation};
 use crate::rejections::Rejections;
+use crate::report::Report;
 use crate::runtime;
 use crate::security::{Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
@@ -42,6 +43,8 @@ pub(crate) struct ClientApi {
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,
+    /// This limits the requests for which the node asks all members.
+    pub surveys: Semaphore,
     pub backups: PathBuf,
     pub damaged_files: Arc<AtomicU64>,
     pub gate: Arc<Gate>,
@@ -106,6 +109,14 @@ impl ClientApi {
         response.map_err(|_| stopping())
     }
 
+    /// Returns the server task's report, with the parts that this task does not know or must not wait for.
+    pub async fn full_report(&self) -> Result<Report, AdminError> {
+        let report = self.send_request(NodeRequest::Status).await?;
+        let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
+        let (disk, memory) = (self.disk_report().await, MemoryReport::read());
+        Ok(Report { disk, memory, certificates, strangers, ..report })
+    }
+
     /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         self.send_request(|answer| NodeRequest::Admin(op.into(), answer)).await?
@@ -151,7 +162,7 @@ impl serve::Node for ClientApi {
         // If the client disconnects, the HTTP server drops this function while it waits.
         let running = self.metrics.begin_request(operation, value_bytes);
         let (answer, response) = oneshot::channel();
-        let call = ClientCall { request, key: key.clone(), op, timeout, answer };
+        let call = ClientCall { request, key: key.clone(), op, timeout, answer, received_at: running.began };
         // If the node is stopping, a timeout tells the client that a put may or may not have happened.
         let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
         let result = match self.client_calls.try_send(call) {

@@ -110,6 +110,8 @@ pub struct ConfigFile {
     pub flight_values: FlightValues,
     #[serde(default)]
     pub log: LogFormat,
+    #[serde(default = "number::<200, _>")]
+    pub slow_request_ms: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub riak_defaults: bool,
     pub security: Option<PathBuf>,

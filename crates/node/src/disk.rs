@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cartwheel_store::{DiskUsage, ScrubProgress};
+use cartwheel_store::{DiskUsage, KeyCounts, ScrubProgress};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -34,6 +34,12 @@ pub struct DiskReport {
     /// The end of the last scrub, in seconds since 1970.
     pub scrubbed_at: Option<u64>,
     pub compactions: Rounds,
+    /// The keys with a value, and those with only tombstones. They are not known until the node has read all its
+    /// partitions after the start.
+    #[serde(default)]
+    pub keys: Option<u64>,
+    #[serde(default)]
+    pub tombstones: Option<u64>,
 }
 
 /// The numbers of the scrubs or compactions that have begun and ended last. They count from 1 after each opening of the store.
@@ -53,14 +59,14 @@ impl ClientApi {
     /// Returns `None` if the disk hangs, so that the rest of a status is still shown.
     pub async fn disk_report(&self) -> Option<DiskReport> {
         let inspector = self.inspector.clone();
-        let health =
-            timeout(DISK_TIMEOUT, runtime::blocking(move || inspector.health())).await.ok()?.ok()??;
-        Some(DiskReport::of(health, self.damaged_files.load(Ordering::Relaxed)))
+        let read = move || (inspector.health(), inspector.key_counts());
+        let (health, counts) = timeout(DISK_TIMEOUT, runtime::blocking(read)).await.ok()?.ok()?;
+        Some(DiskReport::of(health?, counts, self.damaged_files.load(Ordering::Relaxed)))
     }
 }
 
 impl DiskReport {
-    fn of((usage, scrub): (DiskUsage, ScrubProgress), damaged_files: u64) -> Self {
+    fn of((usage, scrub): (DiskUsage, ScrubProgress), counts: Option<KeyCounts>, damaged_files: u64) -> Self {
         Self {
             disk_bytes: usage.disk_bytes,
             free_bytes: usage.free_bytes,
@@ -78,6 +84,8 @@ impl DiskReport {
                 .and_then(|at| at.duration_since(UNIX_EPOCH).ok())
                 .map(|since| since.as_secs()),
             compactions: Rounds { begun: usage.compaction_begun, ended: usage.compaction_ended },
+            keys: counts.map(|counts| counts.keys),
+            tombstones: counts.map(|counts| counts.tombstones),
         }
     }
 }

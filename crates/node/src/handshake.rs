@@ -3,7 +3,7 @@
 //!
 //! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
 //! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake only the caller sends
-//! frames, with one message each.
+//! frames, with one message each, unless it has come for an [inquiry](crate::inquiry).
 
 use std::io;
 
@@ -54,6 +54,15 @@ pub(crate) struct Hello {
     /// The caller sends the identity of its cluster once that identity is settled.
     #[prost(fixed64, optional, tag = "10")]
     cluster_id: Option<u64>,
+    #[prost(bool, tag = "11")]
+    is_inquiry: bool,
+}
+
+/// The purpose for which a node calls another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Messages,
+    Inquiry,
 }
 
 impl Hello {
@@ -70,6 +79,7 @@ pub(crate) struct Caller {
     pub address: String,
     /// Older releases do not report their boot.
     pub boot: Option<BootId>,
+    pub intent: Intent,
 }
 
 /// The called node sends either the agreed version or a refusal.
@@ -82,6 +92,9 @@ struct Answer {
     /// The boot of the caller's node that the called node accepts messages from instead.
     #[prost(message, optional, tag = "3")]
     occupied: Option<ActiveBoot>,
+    /// Older releases take every caller for one that sends messages.
+    #[prost(bool, tag = "4")]
+    takes_inquiry: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -130,6 +143,8 @@ pub(crate) enum HandshakeError {
     Abandoned,
     #[error("speaks peer protocol version {0}, which was not offered")]
     Version(u32),
+    #[error("it runs an older release, which cannot be asked")]
+    NoInquiries,
 }
 
 impl HandshakeError {
@@ -164,6 +179,7 @@ impl Credentials {
     pub async fn call(
         &self,
         callee: &str,
+        intent: Intent,
         reader: &mut FrameReader<impl AsyncRead + Unpin>,
         writer: &mut (impl AsyncWrite + Unpin),
     ) -> Result<(), HandshakeError> {
@@ -178,10 +194,12 @@ impl Credentials {
             store: self.boot.map(|own| own.store.0),
             life: self.boot.map(|own| own.life),
             cluster_id: self.saved_cluster.id().map(|id| id.0),
+            is_inquiry: intent == Intent::Inquiry,
         };
         send(writer, &hello).await?;
         let answer: Answer = receive(reader).await?;
         match (answer.version, answer.occupied) {
+            (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
             (Some(version), _) if VERSIONS.contains(&version) => Ok(()),
             (Some(version), _) => Err(HandshakeError::Version(version)),
             (None, Some(ActiveBoot { store, life, is_proven })) => {
@@ -208,19 +226,24 @@ impl Credentials {
             }
         };
         // Refuse the caller if this node accepts messages from another process under the same name. Older releases do not
-        // report their boot, so they are not checked.
-        let (node, boot) = (NodeId::from_name(&hello.node), hello.boot());
+        // report their boot, so they are not checked. An inquiry must not decide which process is accepted.
+        let (node, boot) = (NodeId::from_name(&hello.node), hello.boot().filter(|_| !hello.is_inquiry));
         if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
             let text = format!(
                 "another process runs as {:?} and is connected here; a copy of its data must not run beside it",
                 hello.node
             );
             let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
-            send(writer, &Answer { version: None, refusal: text.clone(), occupied }).await?;
+            send(writer, &Answer { refusal: text.clone(), occupied, ..Answer::default() }).await?;
             return Err(HandshakeError::CallerNameInUse { node, text });
         }
-        send(writer, &Answer { version: Some(version), ..Answer::default() }).await?;
-        Ok(Caller { name: hello.node, address: hello.address, boot })
+        send(
+            writer,
+            &Answer { version: Some(version), takes_inquiry: hello.is_inquiry, ..Answer::default() },
+        )
+        .await?;
+        let intent = if hello.is_inquiry { Intent::Inquiry } else { Intent::Messages };
+        Ok(Caller { name: hello.node, address: hello.address, boot, intent })
     }
 
     /// Returns the protocol version for this caller, or the reason to refuse it. The reason appears in the logs of both
@@ -331,7 +354,7 @@ mod tests {
         let mut here_in = FrameReader::new(here_in, HELLO_BYTES_MAX);
         let mut there_in = FrameReader::new(there_in, HELLO_BYTES_MAX);
         let (here, there) = tokio::join!(
-            caller.call(name, &mut here_in, &mut here_out),
+            caller.call(name, Intent::Messages, &mut here_in, &mut here_out),
             callee.answer(proof, &mut there_in, &mut there_out)
         );
         (here.map_err(|error| error.to_string()), there.map_err(|error| error.to_string()))
@@ -342,9 +365,24 @@ mod tests {
         for boot in [None, Some(BootId { store: StoreId(7), life: 0 })] {
             let caller = Credentials { boot, ..credentials("shop", "n1") };
             let result = handshake(&caller, "n2", &credentials("shop", "n2")).await;
-            let caller = Caller { name: "n1".to_owned(), address: "peer=n1".to_owned(), boot };
+            let caller = Caller {
+                name: "n1".to_owned(),
+                address: "peer=n1".to_owned(),
+                boot,
+                intent: Intent::Messages,
+            };
             assert_eq!(result, (Ok(()), Ok(caller)));
         }
+    }
+
+    #[tokio::test]
+    async fn an_older_release_gets_no_question() {
+        let mut answer = Vec::new();
+        send(&mut answer, &Answer { version: Some(1), ..Answer::default() }).await.expect("room");
+        let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
+        let result =
+            credentials("shop", "n1").call("n2", Intent::Inquiry, &mut reader, &mut Vec::new()).await;
+        assert!(matches!(result, Err(HandshakeError::NoInquiries)), "{result:?}");
     }
 
     #[tokio::test]

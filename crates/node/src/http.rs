@@ -217,7 +217,7 @@ impl ClientApi {
             return Ok(self.handle_admin_request(head, path, body).await.into());
         }
         if let Some(action) = pages::action(head) {
-            principal.authorize(&Access::to(action))?;
+            principal.authorize(&pages::access(head, action))?;
             return Ok(self.page(head).await.into());
         }
         let id = request_id(&head.headers)?;

@@ -14,6 +14,7 @@ mod callers;
 mod client_api;
 mod client_connection;
 mod client_port;
+mod clocks;
 mod cluster;
 mod config;
 mod connection_limiter;
@@ -30,6 +31,7 @@ pub mod fuzzing;
 mod half_closed;
 mod handshake;
 mod http;
+mod inquiry;
 mod linger;
 mod listing;
 mod metrics;
@@ -38,8 +40,10 @@ mod peer;
 mod peer_listener;
 mod peers;
 mod planted_bugs;
+mod printable;
 mod rejections;
 mod reload;
+mod replicas;
 mod report;
 mod restore;
 mod roster;
@@ -47,7 +51,9 @@ mod runtime;
 mod saved_cluster;
 mod security;
 mod server;
+mod slow_requests;
 mod start;
+mod status_page;
 mod stop;
 mod tls;
 mod types;
@@ -55,6 +61,7 @@ mod web_origin;
 mod write_timeout;
 
 pub use cartwheel_store::{Novelty, VerifiedBackup, create_private_directory};
+pub use clocks::ClockReport;
 pub use cluster::{
     AdminAnswer, AdminError, BalanceReport, ChangeKind, ChangeReport, ClusterReport, CommitRequest,
     MemberReport, MoveReport, PlanReport, RingReport, TransferReport,
@@ -67,9 +74,11 @@ pub use counters::Counters;
 pub use disk::{DiskReport, RoundReport, Rounds};
 pub use endpoint::Endpoint;
 pub use flight::FlightReport;
+pub use metrics::MemoryReport;
 #[doc(hidden)]
 pub use planted_bugs::PlantedBug;
 pub use rejections::RejectionReport;
+pub use replicas::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
 pub use report::{
     BackgroundReport, BackupReport, BackupRequest, HintReport, NodeInfo, PartitionReport, PeerReport, Report,
 };
@@ -78,6 +87,7 @@ pub use security::{
     Grant, GrantReport, PasswordHash, Role, RoleReport, SecurityReport, SecurityRequest, SourceReport,
     hash_password,
 };
+pub use slow_requests::{SlowReport, SlowRequest, WaitReport};
 pub use start::{RunError, RunningNode, StartError, check_files, salvage, set_aside, start};
 pub use tls::{ByteStream, CallerTls, CertificateReport, Stream};
 pub use types::{TypeReport, TypeRequest};

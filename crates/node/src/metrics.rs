@@ -25,6 +25,7 @@ use self::collector::{DegradedCollector, ReportCollector};
 use self::riak::Requests;
 use crate::report::Report;
 
+pub use machine::MemoryReport;
 pub(crate) use riak::{RIAK_VERSION, stats};
 
 pub(crate) const OPEN_METRICS: HeaderValue =
@@ -50,7 +51,7 @@ impl Operation {
     }
 
     /// Returns the value of the label `operation`.
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
             Self::Put => "put",
@@ -192,6 +193,11 @@ impl Metrics {
         text
     }
 
+    /// Returns the number of successful gets and puts in the last minute, and their durations in microseconds.
+    pub fn latencies(&self) -> serde_json::Value {
+        self.riak().latencies()
+    }
+
     fn riak(&self) -> MutexGuard<'_, Requests> {
         self.riak.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -212,7 +218,7 @@ pub(crate) struct RunningRequest<'a> {
     metrics: &'a Metrics,
     operation: Operation,
     written: Option<usize>,
-    began: Instant,
+    pub began: Instant,
     is_finished: bool,
 }
 
@@ -306,7 +312,7 @@ impl Drop for OpenConnection {
 
 const PREFIX: &str = "cartwheel";
 
-fn outcome(operation: Operation, result: &Result<Answer, ClientError>) -> &'static str {
+pub(crate) fn outcome(operation: Operation, result: &Result<Answer, ClientError>) -> &'static str {
     match result {
         Ok(answer) if operation == Operation::Get && !answer.siblings.is_found() => "not_found",
         Ok(_) => "ok",

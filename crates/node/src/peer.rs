@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,9 +22,10 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
+use crate::clocks::ClockReport;
 use crate::endpoint::Endpoint;
 use crate::frame::{self, FrameReader};
-use crate::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError};
+use crate::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peer_listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::jittered;
@@ -58,6 +59,9 @@ pub(crate) struct Peer {
     message_queued: Notify,
     reconnect_requested: Notify,
     peer_returned: Notify,
+    is_connected: AtomicBool,
+    connection_ended: Notify,
+    clock: Mutex<Option<ClockReport>>,
     pub connects: AtomicU64,
     pub planted_bug: Option<PlantedBug>,
 }
@@ -74,6 +78,9 @@ impl Peer {
             message_queued: Notify::new(),
             reconnect_requested: Notify::new(),
             peer_returned: Notify::new(),
+            is_connected: AtomicBool::default(),
+            connection_ended: Notify::new(),
+            clock: Mutex::default(),
             connects: AtomicU64::default(),
             planted_bug: None,
         }
@@ -150,6 +157,24 @@ impl Peer {
         self.queue().clear();
     }
 
+    pub fn is_connected(&self) -> bool {
+        self.is_connected.load(Ordering::Relaxed)
+    }
+
+    /// Waits until a connection has ended since the last call.
+    pub async fn disconnected(&self) {
+        self.connection_ended.notified().await;
+    }
+
+    /// Returns the last measurement of the peer's clock, unless the connection is gone.
+    pub fn clock(&self) -> Option<ClockReport> {
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner).filter(|_| self.is_connected())
+    }
+
+    pub fn set_clock(&self, clock: Option<ClockReport>) {
+        *self.clock.lock().unwrap_or_else(PoisonError::into_inner) = clock;
+    }
+
     pub fn queued(&self) -> usize {
         self.queue().len()
     }
@@ -192,16 +217,20 @@ pub(crate) async fn run(
     let mut last_failure = String::new();
     loop {
         peer.wait_for_message().await;
-        let reason = match connect(&peer, &credentials).await {
+        let reason = match connect(&peer, &credentials, Intent::Messages).await {
             Ok(connection) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 (backoff, last_failure) = (BACKOFF_MIN, String::new());
-                tokio::select! {
+                peer.is_connected.store(true, Ordering::Relaxed);
+                let reason = tokio::select! {
                     biased; // Write nothing more to a connection that is to be replaced.
                     () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
                     reason = send_messages(&peer, connection) => reason,
-                }
+                };
+                peer.is_connected.store(false, Ordering::Relaxed);
+                peer.connection_ended.notify_one();
+                reason
             }
             Err(error) => {
                 peer.drop_queue();
@@ -228,16 +257,20 @@ pub(crate) async fn run(
     }
 }
 
-type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
+pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
 
 /// Connects to the address that the peer has reported, or else to the one from which it has last connected, or else to the
 /// one in the configuration. In all cases the handshake checks that the right node answers.
-async fn connect(peer: &Peer, credentials: &Credentials) -> Result<Connection, HandshakeError> {
+pub(crate) async fn connect(
+    peer: &Peer,
+    credentials: &Credentials,
+    intent: Intent,
+) -> Result<Connection, HandshakeError> {
     let reported = peer.address();
-    match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials).await {
+    match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
         Ok(connection) => Ok(connection),
         Err(error) => match peer.configured.as_ref().filter(|configured| **configured != reported) {
-            Some(configured) => connect_to(configured, peer, credentials).await.map_err(|_| error),
+            Some(configured) => connect_to(configured, peer, credentials, intent).await.map_err(|_| error),
             None => Err(error),
         },
     }
@@ -249,12 +282,13 @@ async fn connect_to_first(
     other: Option<Endpoint>,
     peer: &Peer,
     credentials: &Credentials,
+    intent: Intent,
 ) -> Result<Connection, HandshakeError> {
-    let first = connect_to(preferred, peer, credentials);
+    let first = connect_to(preferred, peer, credentials, intent);
     let Some(other) = other else { return first.await };
     let second = async {
         tokio::time::sleep(HEAD_START).await;
-        connect_to(&other, peer, credentials).await
+        connect_to(&other, peer, credentials, intent).await
     };
     let (mut first, mut second) = (pin!(first), pin!(second));
     tokio::select! {
@@ -270,6 +304,7 @@ async fn connect_to(
     address: &Endpoint,
     peer: &Peer,
     credentials: &Credentials,
+    intent: Intent,
 ) -> Result<Connection, HandshakeError> {
     let stream =
         with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
@@ -278,7 +313,7 @@ async fn connect_to(
         let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        credentials.call(&peer.name, &mut reader, &mut writer).await?;
+        credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
         Ok((reader, writer))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?

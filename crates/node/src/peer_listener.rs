@@ -1,7 +1,7 @@
 //! Accepts the connections of peers, and reads messages from them.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,9 +13,12 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
 use crate::callers::CallerConnection;
+use crate::client_api::ClientApi;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
 use crate::frame::FrameReader;
-use crate::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError};
+use crate::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::inquiry::{self, INQUIRY_TIMEOUT};
+use crate::peer::Connection;
 use crate::rejections::Rejections;
 use crate::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::tls::Stream;
@@ -48,6 +51,8 @@ pub(crate) struct Inbox {
     pub roster: Roster,
     pub rejections: Arc<Rejections>,
     pub peer_inputs: mpsc::Sender<PeerInput>,
+    /// The API answers inquiries. The connections of peers can outlive it.
+    pub api: Weak<ClientApi>,
 }
 
 pub(crate) async fn run(listener: TcpListener, inbox: Inbox) {
@@ -81,6 +86,10 @@ async fn serve_peer(
         drop(inbox.peer_inputs.send(PeerInput::Contested { node: *node }).await);
     }
     let (caller, mut reader, writer) = result?;
+    if caller.intent == Intent::Inquiry {
+        answer_inquiry(&caller, (reader, writer), inbox).await;
+        return Ok(());
+    }
     permit.set_state(ConnectionState::Busy);
     let (peer, from) = (caller.name.clone(), NodeId::from_name(&caller.name));
     let too_many = |_| HandshakeError::TooManyUnknown { max: UNKNOWN_CALLERS_MAX };
@@ -96,6 +105,16 @@ async fn serve_peer(
     // The writing half must live until here, because dropping it closes the connection.
     drop(writer);
     Ok(())
+}
+
+/// The caller reports a failure to the person who has asked, so this node does not log it.
+async fn answer_inquiry(caller: &Caller, connection: Connection, inbox: &Inbox) {
+    let api = match inbox.roster.knows(NodeId::from_name(&caller.name)) {
+        true => inbox.api.upgrade().ok_or("it is stopping"),
+        false => Err("it does not know the node that asks"),
+    };
+    let answer = inquiry::answer(connection, |question| async move { api?.reply_to(question).await });
+    drop(timeout(INQUIRY_TIMEOUT, answer).await);
 }
 
 type Handshake = (Caller, FrameReader<ReadHalf<Stream>>, WriteHalf<Stream>);

@@ -11,6 +11,7 @@ use cartwheel_core::message::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
+use crate::clocks;
 use crate::config::Settings;
 use crate::contact::Addresses;
 use crate::endpoint::Endpoint;
@@ -115,7 +116,8 @@ impl Peers {
         peer.configured = self.configured.get(&node).cloned();
         let peer = Arc::new(peer);
         let run = peer::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
-        let task = tokio::spawn(run);
+        let (watched, credentials) = (Arc::clone(&peer), self.credentials());
+        let task = tokio::spawn(async move { tokio::join!(run, clocks::watch(&watched, &credentials)).0 });
         self.links_made += 1;
         self.links.insert(node, Link { peer, task, order: self.links_made });
     }
@@ -167,6 +169,14 @@ impl Peers {
         }
     }
 
+    pub fn get(&self, node: NodeId) -> Option<Arc<Peer>> {
+        self.links.get(&node).map(|link| Arc::clone(&link.peer))
+    }
+
+    pub fn credentials(&self) -> Arc<Credentials> {
+        Arc::clone(&self.credentials)
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &Peer> {
         self.links.values().map(|link| &*link.peer)
     }
@@ -178,6 +188,7 @@ mod tests {
 
     use super::*;
     use crate::config::{ConfigFile, Member};
+    use crate::handshake::Intent;
 
     const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -192,7 +203,12 @@ mod tests {
     }
 
     fn caller(name: &str) -> Caller {
-        Caller { name: name.to_owned(), address: "peer=127.0.0.1:9".to_owned(), boot: None }
+        Caller {
+            name: name.to_owned(),
+            address: "peer=127.0.0.1:9".to_owned(),
+            boot: None,
+            intent: Intent::Messages,
+        }
     }
 
     #[tokio::test]

@@ -8,11 +8,14 @@ use serde::{Deserialize, Serialize};
 use cartwheel_core::BackgroundStatus;
 use cartwheel_store::PartitionStats;
 
+use crate::clocks::ClockReport;
 use crate::counters::Counters;
 use crate::disk::DiskReport;
 use crate::flight::FlightReport;
+use crate::metrics::MemoryReport;
 use crate::peer::Peer;
 use crate::rejections::RejectionReport;
+use crate::slow_requests::SlowReport;
 use crate::tls::CertificateReport;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -61,6 +64,11 @@ pub struct Report {
     /// `None`: the disk hangs, or the node runs a release that does not report it.
     #[serde(default)]
     pub disk: Option<DiskReport>,
+    /// `None`: the system is not Linux.
+    #[serde(default)]
+    pub memory: Option<MemoryReport>,
+    #[serde(default)]
+    pub slow_requests: SlowReport,
     pub counters: Counters,
     /// The counters at the beginning of the last minute, for `GET /stats`.
     #[serde(skip)]
@@ -134,6 +142,9 @@ pub struct PeerReport {
     #[serde(default)]
     pub dropped_by_kind: BTreeMap<String, u64>,
     pub connects: u64,
+    /// `None`: the peer is not connected, or has not told its time.
+    #[serde(default)]
+    pub clock: Option<ClockReport>,
 }
 
 impl PeerReport {
@@ -145,6 +156,7 @@ impl PeerReport {
             dropped: dropped.values().sum(),
             dropped_by_kind: dropped.into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect(),
             connects: peer.connects.load(Ordering::Relaxed),
+            clock: peer.clock(),
         }
     }
 }

@@ -33,11 +33,11 @@ impl Clock {
     }
 
     pub fn now(&self) -> Now {
-        let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Now {
-            monotonic: Instant::default() + self.epoch.elapsed(),
-            wall: WallTime(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)),
-        }
+        Now { monotonic: self.monotonic(tokio::time::Instant::now()), wall: WallTime(unix_micros()) }
+    }
+
+    pub fn monotonic(&self, at: tokio::time::Instant) -> Instant {
+        Instant::default() + at.duration_since(self.epoch)
     }
 }
 
@@ -66,6 +66,11 @@ impl Alarm {
         }
         self.timer = None;
     }
+}
+
+pub(crate) fn unix_micros() -> u64 {
+    let since_epoch = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX)
 }
 
 pub(crate) fn unix_seconds() -> i64 {

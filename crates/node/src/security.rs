@@ -35,7 +35,7 @@ pub(crate) use access::Access;
 pub(crate) use file::read;
 pub(crate) use gate::{Denial, Gate, Login, LoginError, Origin, Principal, TOO_MANY_CHECKS};
 pub(crate) use operators::changes;
-pub(crate) use policy::means_any_type;
+pub(crate) use policy::{Scope, means_any_type};
 pub(crate) use reauthorization::Reauthorization;
 pub(crate) use required_permissions::Action;
 pub(crate) use shared::SharedPolicy;

@@ -2,6 +2,7 @@
 //! the node's outputs.
 
 mod admin;
+mod inquiries;
 mod listings;
 mod types;
 
@@ -27,13 +28,17 @@ use crate::contact::Addresses;
 use crate::counters::CounterHistory;
 use crate::events::EventLog;
 use crate::flight::Flight;
+use crate::inquiry::Directory;
+use crate::metrics::{Operation, outcome};
 use crate::peer_listener::PeerInput;
 use crate::peers::Peers;
 use crate::planted_bugs::PlantedBug;
 use crate::rejections::RejectionReport;
+use crate::replicas::KeyPlace;
 use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
+use crate::slow_requests::SlowRequests;
 use crate::start::RunError;
 use crate::stop::StopSignal;
 use crate::types::TypeReport;
@@ -56,6 +61,7 @@ pub(crate) struct ClientCall {
     pub key: Key,
     pub op: ClientOp,
     pub timeout: Option<Duration>,
+    pub received_at: tokio::time::Instant,
     pub answer: oneshot::Sender<Result<Answer, ClientError>>,
 }
 
@@ -73,6 +79,8 @@ pub(crate) enum NodeRequest {
     /// A question why the store may lack data that it should have.
     LackOfData(oneshot::Sender<Option<String>>),
     Cluster(oneshot::Sender<ClusterReport>),
+    Directory(oneshot::Sender<Directory>),
+    Place(Key, oneshot::Sender<Result<KeyPlace, AdminError>>),
     Admin(OperatorOp, AdminSender),
     PreferenceList(Key, oneshot::Sender<Vec<RpbBucketKeyPreflistItem>>),
     /// The response is `None` if clients cannot use the type.
@@ -105,6 +113,7 @@ pub(crate) struct Server {
     pub counters: CounterHistory,
     pub events: EventLog,
     pub flight: Flight,
+    pub slow: SlowRequests,
     pub calls: BTreeMap<CallId, oneshot::Sender<Result<Answer, ClientError>>>,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
     pub listings: BTreeMap<CallId, PartSender>,
@@ -219,6 +228,8 @@ impl Server {
             NodeRequest::Cluster(answer) => {
                 drop(answer.send(ClusterReport::of(&self.about.cluster, &self.node)));
             }
+            NodeRequest::Directory(answer) => drop(answer.send(self.directory())),
+            NodeRequest::Place(key, answer) => drop(answer.send(self.place_of(&key))),
             NodeRequest::Admin(op, answer) => self.on_operator_request(op, answer),
             NodeRequest::PreferenceList(key, answer) => drop(answer.send(self.preference_list_of(&key))),
             NodeRequest::Props(owner, answer) => drop(answer.send(self.props_of(&owner))),
@@ -239,7 +250,11 @@ impl Server {
         }
         let call = self.next_call();
         self.calls.insert(call, client_call.answer);
-        let ClientCall { request, key, op, timeout, .. } = client_call;
+        let ClientCall { request, key, op, timeout, received_at, .. } = client_call;
+        if self.slow.is_on() {
+            let received_at = self.clock.monotonic(received_at);
+            self.slow.traces.begin(call, Operation::of(&op), key.clone(), received_at, self.now.monotonic);
+        }
         self.input(Input::Client(ClientRequest { call, request, key, op, timeout }));
     }
 
@@ -257,6 +272,7 @@ impl Server {
 
     fn handle(&mut self, input: Input, bytes: Option<&Bytes>) {
         self.flight.record_input(self.now, &input, bytes);
+        self.slow.traces.on_input(&input, self.now.monotonic);
         self.node.handle(self.now, input, &mut self.out);
         self.flight.record_outputs(self.out.outputs(), self.node.next_timeout());
         self.execute_outputs();
@@ -267,6 +283,10 @@ impl Server {
         for output in out.drain() {
             match output {
                 Output::Reply(reply) => {
+                    if let Some(trace) = self.slow.traces.end(reply.call) {
+                        let outcome = outcome(trace.operation, &reply.result);
+                        self.slow.on_end(&trace, outcome, self.now, |node| self.peers.name(node));
+                    }
                     if let Some(answer) = self.calls.remove(&reply.call) {
                         // The client may have disconnected.
                         drop(answer.send(reply.result));
@@ -275,12 +295,16 @@ impl Server {
                 Output::AdminReply(reply) => self.on_admin_reply(reply),
                 Output::Coverage(reply) => self.on_listing_part(reply),
                 Output::Contact { node, contact } => self.peers.on_contact(node, &contact),
-                Output::Send { to, message } => self.peers.send(to, message),
+                Output::Send { to, message } => {
+                    self.slow.traces.on_send(to, &message, self.now.monotonic);
+                    self.peers.send(to, message);
+                }
                 Output::Storage(request) => {
                     if let StorageOp::SaveCluster { cluster } = &request.op {
                         self.peers.on_cluster_saved(cluster);
                     }
                     self.counters.count_storage(&request.op, self.now.monotonic);
+                    self.slow.traces.on_storage(&request, self.now.monotonic);
                     match self.store.read_cached(&request) {
                         Some(completion) => self.cached_reads.push_back(completion),
                         None => self.storage_requests.push(request),
@@ -406,8 +430,10 @@ impl Server {
             minute_ago: self.counters.minute_ago(self.now.monotonic),
             flight: self.flight.report(),
             peers: self.peers.iter().map(PeerReport::of).collect(),
+            slow_requests: self.slow.report(),
             // The HTTP API fills in these fields, because only its tasks know them, or may wait for the disk.
             disk: None,
+            memory: None,
             certificates: Vec::new(),
             strangers: RejectionReport::default(),
         }

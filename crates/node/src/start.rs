@@ -29,6 +29,7 @@ use crate::degraded;
 use crate::events::EventLog;
 use crate::flight::Flight;
 use crate::handshake::Credentials;
+use crate::inquiry::SURVEYS_MAX;
 use crate::metrics::Metrics;
 use crate::peer_listener::{self, Inbox};
 use crate::peers::Peers;
@@ -39,6 +40,7 @@ use crate::runtime::{self, Clock, JoinSet};
 use crate::saved_cluster::SavedCluster;
 use crate::security::{Gate, SharedPolicy};
 use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
+use crate::slow_requests::SlowRequests;
 use crate::stop::StopSignal;
 use crate::tls::{Certificates, Transport};
 
@@ -152,6 +154,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         defaults: Defaults { n: settings.core.n },
         node: file.node.clone(),
         metrics: Metrics::new(),
+        surveys: Semaphore::new(SURVEYS_MAX),
         backups: file.backups.clone(),
         bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),
         gate: Arc::new(gate),
@@ -161,7 +164,8 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         header_bytes_max: file.header_bytes_max as usize,
         header_timeout: Duration::from_millis(file.header_timeout_ms),
     });
-    let inbox = Inbox { credentials, roster: peers.roster.clone(), rejections, peer_inputs };
+    let roster = peers.roster.clone();
+    let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: Arc::downgrade(&api) };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
     let server = server(&settings, boot, store, peers, security);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
@@ -391,6 +395,7 @@ fn server(
         about,
         counters: CounterHistory::new(Arc::clone(&settings.storage_failures)),
         events: EventLog::new(settings.core.node),
+        slow: SlowRequests::new(settings.file.slow_request_ms),
         admin_calls: BTreeMap::new(),
         listings: BTreeMap::new(),
         calls: BTreeMap::new(),

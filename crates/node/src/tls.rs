@@ -34,8 +34,11 @@ pub(crate) struct Certificates {
 }
 
 impl Certificates {
+    /// The node's own certificates come first.
     pub fn report(&self) -> Vec<CertificateReport> {
-        self.peers.report().into_iter().chain(self.clients.report()).collect()
+        let mut reports = [self.peers.report(), self.clients.report()].concat();
+        reports.sort_by_key(|report| !report.is_own());
+        reports
     }
 }
 

@@ -49,7 +49,7 @@ use crate::lock::DirectoryLock;
 use crate::record::decode_with_checksum;
 use crate::scrub::Scrub;
 use crate::sync::lock;
-use crate::trees::Trees;
+use crate::trees::{KeyCounts, Trees};
 
 use recent::RecentRecords;
 
@@ -419,6 +419,10 @@ impl Engine {
     pub fn create_trees(&self, partitions: u32) {
         // The trees are not set yet, because an opened directory can only be started once: `start` consumes it.
         let _result = self.trees.set(Trees::new(partitions));
+    }
+
+    pub fn key_counts(&self) -> Option<KeyCounts> {
+        self.trees.get()?.key_counts()
     }
 
     pub fn trees_missing(&self) -> usize {

@@ -5,6 +5,8 @@ use std::sync::mpsc::{self, SendError, Sender};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 
+use cartwheel_core::Key;
+use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 
@@ -18,6 +20,7 @@ use crate::error::CloseError;
 use crate::open::OpenedStore;
 use crate::reader;
 use crate::scrub::{self, ScrubProgress};
+use crate::trees::KeyCounts;
 use crate::worker::{Job, Worker, WorkerState};
 
 pub type Completions = Arc<dyn Fn(Vec<StorageCompletion>) + Send + Sync>;
@@ -49,6 +52,16 @@ impl Inspector {
     /// Returns statistics about each partition, in order. It reads the whole store, and blocks until that is done.
     pub fn partition_stats(&self) -> Result<Vec<PartitionStats>, StorageError> {
         self.0.upgrade().ok_or(StorageError::Failed)?.partition_stats()
+    }
+
+    /// Blocks until the record is read. It may not be durable yet.
+    pub fn record(&self, key: &Key) -> Result<Option<Record>, StorageError> {
+        self.0.upgrade().ok_or(StorageError::Failed)?.read(key)
+    }
+
+    /// Returns `None` until the store has built its hash trees. It does not read the disk.
+    pub fn key_counts(&self) -> Option<KeyCounts> {
+        self.0.upgrade()?.key_counts()
     }
 
     /// Copies the store to the directory `to`, and blocks until that is done. The directory must not exist yet, and its

@@ -74,5 +74,6 @@ pub use read_back::{Novelty, ReadBackError};
 pub use restore::RestoreError;
 pub use salvage::SalvageReport;
 pub use scrub::{ScrubProgress, ScrubSettings};
+pub use trees::KeyCounts;
 pub use verify::VerifiedBackup;
 pub use worker::{Step, Worker};

@@ -34,6 +34,25 @@ struct Tree {
     hashes: MerkleTree,
     /// The number of commits in the snapshot that the tree is built from.
     snapshot_commits: u64,
+    counts: KeyCounts,
+}
+
+/// The numbers of stored keys that have a value, and of those that have only tombstones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyCounts {
+    pub keys: u64,
+    pub tombstones: u64,
+}
+
+impl Tree {
+    fn replace(&mut self, key: &Key, before: &Siblings, now: &Siblings, partitions: u32) {
+        self.hashes.replace(key, before, now, partitions);
+        // A commit can remove a record before the builder has added it, so a count can wrap for a while.
+        for (state, change) in [(before, -1), (now, 1)] {
+            let count = if state.is_found() { &mut self.counts.keys } else { &mut self.counts.tombstones };
+            *count = count.wrapping_add_signed(if state.is_empty() { 0 } else { change });
+        }
+    }
 }
 
 impl Trees {
@@ -47,13 +66,24 @@ impl Trees {
         lock(&self.state).missing.len()
     }
 
+    /// Returns `None` while a tree is incomplete.
+    pub fn key_counts(&self) -> Option<KeyCounts> {
+        let state = lock(&self.state);
+        let sum = |count: fn(&Tree) -> u64| state.trees.values().map(count).sum();
+        let counts = || KeyCounts {
+            keys: sum(|tree| tree.counts.keys),
+            tombstones: sum(|tree| tree.counts.tombstones),
+        };
+        state.missing.is_empty().then(counts)
+    }
+
     pub fn apply_commit<'a>(&self, commit: u64, changes: impl Iterator<Item = &'a RecordChange>) {
         let (mut state, none) = (lock(&self.state), Siblings::default());
         let siblings = |record: &'a Option<Record>| record.as_ref().map_or(&none, |record| &record.siblings);
         for RecordChange { key, before, now, .. } in changes {
             let tree = state.trees.get_mut(&key.token().partition(self.partitions));
             if let Some(tree) = tree.filter(|tree| tree.snapshot_commits < commit) {
-                tree.hashes.replace(key, siblings(before), siblings(now), self.partitions);
+                tree.replace(key, siblings(before), siblings(now), self.partitions);
             }
         }
     }
@@ -90,7 +120,8 @@ impl Trees {
         // that is not in the snapshot finds the new tree. Without the lock, the tree could miss it.
         let mut state = lock(&self.state);
         let (snapshot, snapshot_commits) = take_snapshot()?;
-        state.trees.insert(partition, Tree { hashes: MerkleTree::default(), snapshot_commits });
+        let tree = Tree { hashes: MerkleTree::default(), snapshot_commits, counts: KeyCounts::default() };
+        state.trees.insert(partition, tree);
         Ok(snapshot)
     }
 
@@ -98,7 +129,7 @@ impl Trees {
     pub fn add(&self, key: &Key, siblings: &Siblings) -> bool {
         let mut state = lock(&self.state);
         let tree = state.trees.get_mut(&key.token().partition(self.partitions));
-        tree.map(|tree| tree.hashes.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
+        tree.map(|tree| tree.replace(key, &Siblings::default(), siblings, self.partitions)).is_some()
     }
 
     /// The builder calls this after it has read the whole snapshot.

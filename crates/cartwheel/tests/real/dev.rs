@@ -40,7 +40,10 @@ impl DevCluster {
             if line.starts_with("ready") {
                 return dev;
             }
-            if line.contains("https://") || line.contains("protocol buffers") {
+            if line.contains("https://")
+                || line.contains("protocol buffers")
+                || line.starts_with("status page")
+            {
                 continue;
             }
             dev.nodes.push(parse_node(&line));

@@ -122,6 +122,7 @@ impl ConfigFile {
             ("bodies_bytes_max", count(Some(self.bodies_bytes_max)), 1..=1 << 31),
             ("header_timeout_ms", Some(self.header_timeout_ms), TIME_MS),
             ("body_timeout_ms", Some(self.body_timeout_ms), TIME_MS),
+            ("slow_request_ms", Some(self.slow_request_ms), 0..=TIME_LIMIT_MS),
             ("peer_queue_max", count(Some(self.peer_queue_max)), 1..=1 << 24),
             ("scrub_interval_ms", Some(self.scrub_interval_ms), 0..=REAP_LIMIT_MS),
             ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),

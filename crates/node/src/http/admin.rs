@@ -34,7 +34,7 @@ use super::{Response, pages};
 use crate::client_api::{BodyLimits, ClientApi};
 use crate::cluster::AdminError;
 use crate::disk::RoundReport;
-use crate::report::{BackupReport, BackupRequest, PartitionReport, Report};
+use crate::report::{BackupReport, BackupRequest, PartitionReport};
 use crate::runtime;
 use crate::security::SecurityReport;
 use crate::server::{NodeRequest, OperatorOp};
@@ -86,7 +86,7 @@ impl ClientApi {
     ) -> Result<Response, AdminError> {
         let bodies = &self.bodies;
         match (head.method.as_str(), path) {
-            ("GET", "status") => self.status().await,
+            ("GET", "status") => json(&self.full_report().await?),
             ("GET", "cluster") => json(&self.send_request(NodeRequest::Cluster).await?),
             ("GET", "cluster/plan") => json(&self.change(AdminOp::Plan).await?),
             ("POST", "cluster/stage") => {
@@ -114,14 +114,6 @@ impl ClientApi {
             ("GET", "partitions") => self.partitions().await,
             _ => Err(AdminError::new("not_found", format!("/cartwheel/{path}: there is no such page"))),
         }
-    }
-
-    /// Returns the server task's report, and adds the disk, the certificates and the numbers of rejected callers, which that task
-    /// does not know.
-    async fn status(&self) -> Result<Response, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
-        let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
-        json(&Report { disk: self.disk_report().await, certificates, strangers, ..report })
     }
 
     /// Reserves the right to read through the whole store. The thread that reads must hold the permit, because it goes on
@@ -235,7 +227,7 @@ pub(super) fn json(value: &impl Serialize) -> Result<Response, AdminError> {
     Ok(render(StatusCode::OK, value))
 }
 
-fn render(status: StatusCode, value: &impl Serialize) -> Response {
+pub(super) fn render(status: StatusCode, value: &impl Serialize) -> Response {
     // Serialization could only fail for maps whose keys are not text, and there are none.
     let mut body = serde_json::to_vec_pretty(value).unwrap_or_default();
     body.push(b'\n');

@@ -6,32 +6,47 @@
 //! | `GET /ready` | 200 if the node accepts client requests, otherwise 503 with the reason |
 //! | `GET /metrics` | metrics for Prometheus |
 //! | `GET /stats` | statistics in JSON, under Riak's names |
+//! | `GET /status`, `GET /status.json` | the status page, and what it shows |
+//! | `GET /replicas?bucket=B&key=K` | a key on its replicas: [`ObjectReport`](crate::ObjectReport) |
 //!
 //! The two probes never need credentials. The other pages do if security is on.
 
 use bytes::Bytes;
-use http::header::CONTENT_TYPE;
+use cartwheel_core::membership::Bucket;
+use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
-use super::Response;
+use super::{Response, admin};
 use crate::client_api::ClientApi;
 use crate::cluster::AdminError;
 use crate::metrics::{self, OPEN_METRICS};
+use crate::replicas::key_in;
 use crate::report::Report;
-use crate::security::Action;
+use crate::security::{Access, Action, Scope};
 use crate::server::NodeRequest;
+use crate::status_page::PAGE;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Riak shows `/stats` to every client that may connect, and its clients read the version there.
 pub(super) fn action(head: &Parts) -> Option<Action> {
     match head.uri.path() {
         "/health" | "/ready" if is_read(head) => Some(Action::Probe),
-        "/metrics" => Some(Action::Administer),
+        "/metrics" | "/status" | "/status.json" => Some(Action::Administer),
+        "/replicas" => Some(Action::ReadObject),
         "/stats" => Some(Action::GetNodeInfo),
         _ => None,
+    }
+}
+
+/// Returns the access that a request for a page needs. `action` is the result of [`action`].
+pub(super) fn access(head: &Parts, action: Action) -> Access {
+    match key_in(head.uri.query()) {
+        Ok(key) if action == Action::ReadObject => Access { action, scope: Scope::Bucket(Bucket::of(&key)) },
+        _ => Access::to(action),
     }
 }
 
@@ -48,6 +63,9 @@ impl ClientApi {
             "/health" => Ok(render(StatusCode::OK, TEXT, "ok\n")),
             "/ready" => self.ready().await,
             "/metrics" => self.metrics_text().await,
+            "/status" => Ok(status_page()),
+            "/status.json" => Ok(live_json(self.status_of_all().await)),
+            "/replicas" => Ok(live_json(async { self.replicas_of(&key_in(head.uri.query())?).await }.await)),
             _ => self.riak_stats().await,
         };
         page.unwrap_or_else(|AdminError { message, .. }| {
@@ -66,9 +84,7 @@ impl ClientApi {
     }
 
     async fn metrics_text(&self) -> Result<Response, AdminError> {
-        let report = self.send_request(NodeRequest::Status).await?;
-        let report = Report { disk: self.disk_report().await, ..report };
-        Ok(render(StatusCode::OK, OPEN_METRICS, self.metrics.text(report)))
+        Ok(render(StatusCode::OK, OPEN_METRICS, self.metrics.text(self.full_report().await?)))
     }
 
     async fn riak_stats(&self) -> Result<Response, AdminError> {
@@ -77,6 +93,22 @@ impl ClientApi {
         let stats = metrics::stats(&self.metrics, &report, &cluster);
         Ok(render(StatusCode::OK, JSON, stats.to_string()))
     }
+}
+
+fn status_page() -> Response {
+    let mut response = render(StatusCode::OK, HTML, PAGE.html.as_str());
+    response.headers_mut().insert(CONTENT_SECURITY_POLICY, PAGE.policy.clone());
+    response
+}
+
+/// The browser must not keep the response, because it has keys and values of users.
+fn live_json(result: Result<impl serde::Serialize, AdminError>) -> Response {
+    let mut response = match result {
+        Ok(value) => admin::render(StatusCode::OK, &value),
+        Err(refused) => admin::render(admin::status_of(&refused), &refused),
+    };
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    response
 }
 
 fn explain_status(report: &Report) -> String {

@@ -6,6 +6,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 
+use crate::clocks::ClockReport;
 use crate::disk::DiskReport;
 use crate::report::Report;
 
@@ -19,6 +20,7 @@ impl Collector for ReportCollector {
         self.hints_and_transfers(&mut out)?;
         self.0.disk.iter().try_for_each(|report| disk(report, &mut out))?;
         self.peers(&mut out)?;
+        self.machine(&mut out)?;
         self.counters(&mut out)
     }
 }
@@ -65,6 +67,7 @@ impl ReportCollector {
         ] {
             out.gauge(name, help, value)?;
         }
+        out.counter("slow_requests", "Requests that took at least slow_request_ms", it.slow_requests.total)?;
         if let Some(background) = &it.background {
             out.gauge(
                 "background_rate_records_per_second",
@@ -125,6 +128,36 @@ impl ReportCollector {
         out.family("peer_connects", "Connections made to a peer", connects)
     }
 
+    fn machine(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
+        let Self(it) = self;
+        if let Some(memory) = it.memory {
+            out.gauge("memory_bytes", "Resident memory of the process", memory.bytes as f64)?;
+            let help = "Memory of the machine, or the lower limit of the process's control group";
+            out.gauge("memory_limit_bytes", help, memory.limit_bytes as f64)?;
+        }
+        let clocks = |us: fn(ClockReport) -> f64| {
+            it.peers.iter().filter_map(move |peer| {
+                Some((vec![("peer", peer.name.clone())], ConstGauge::new(us(peer.clock?) / 1e6)))
+            })
+        };
+        let help = "How far the clock of a peer is ahead of this node's";
+        out.family("clock_offset_seconds", help, clocks(|clock| clock.offset_us as f64))?;
+        let help = "Largest possible error of that offset";
+        out.family("clock_offset_error_seconds", help, clocks(|clock| clock.error_us as f64))?;
+        let certificates = it.certificates.iter().map(|it| {
+            let labels = vec![
+                ("file", it.file.clone()),
+                ("position", it.position.to_string()),
+                ("role", it.role.clone()),
+                ("shown_to", it.shown_to.clone()),
+                ("subject", it.subject.clone()),
+            ];
+            (labels, ConstGauge::new(it.expires))
+        });
+        let help = "When a certificate of the node, an intermediate one or a trusted authority expires";
+        out.family("certificate_expiry_timestamp_seconds", help, certificates)
+    }
+
     fn counters(&self, out: &mut MetricEncoder<'_>) -> fmt::Result {
         let Ok(serde_json::Value::Object(counters)) = serde_json::to_value(self.0.counters) else {
             return Ok(());
@@ -157,6 +190,10 @@ fn disk(it: &DiskReport, out: &mut MetricEncoder<'_>) -> fmt::Result {
         ),
     ] {
         out.gauge(name, help, value as f64)?;
+    }
+    if let Some((keys, tombstones)) = it.keys.zip(it.tombstones) {
+        out.gauge("keys", "Keys with a value in this node's store", keys as f64)?;
+        out.gauge("tombstones", "Deleted keys that are not reaped yet", tombstones as f64)?;
     }
     out.counter("files_damaged", "Damaged files found since the process started", it.damaged_files)?;
     out.counter("store_merges", "Merges of tables since the store was opened", it.merges)?;

@@ -1,8 +1,42 @@
 //! Reads the memory and the load of the machine. Only Linux provides them as files; on other systems, the statistics lack them.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemoryReport {
+    /// The resident memory of the process.
+    pub bytes: u64,
+    /// The memory of the machine, or the limit of a container or service if that is lower.
+    pub limit_bytes: u64,
+}
+
+impl MemoryReport {
+    pub(crate) fn read() -> Option<Self> {
+        let read = |path: &Path| fs::read_to_string(path).ok();
+        let total = bytes(&read(Path::new("/proc/meminfo"))?, "MemTotal")?;
+        let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
+        // A group without a limit has the word `max` there.
+        let limits = limit_files(&groups).filter_map(|file| read(&file)?.trim().parse().ok());
+        let bytes = bytes(&read(Path::new("/proc/self/status"))?, "VmRSS")?;
+        Some(Self { bytes, limit_bytes: limits.fold(total, u64::min) })
+    }
+}
+
+/// Returns the files with the limits of the process's control groups and of all groups above them, in versions 1 and 2.
+fn limit_files(groups: &str) -> impl Iterator<Item = PathBuf> {
+    let groups = groups.lines().filter_map(|line| match line.split_once(':')?.1.split_once(":/")? {
+        ("", group) => Some(("/sys/fs/cgroup", group, "memory.max")),
+        ("memory", group) => Some(("/sys/fs/cgroup/memory", group, "memory.limit_in_bytes")),
+        _ => None,
+    });
+    groups.flat_map(|(root, group, file)| {
+        Path::new(group).ancestors().map(move |group| Path::new(root).join(group).join(file))
+    })
+}
 
 pub(super) fn add_stats(stats: &mut Map<String, Value>) {
     let read = |file: &str| fs::read_to_string(format!("/proc/{file}")).unwrap_or_default();
@@ -31,6 +65,18 @@ fn bytes(text: &str, name: &str) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_limit_of_any_group_above_the_process_counts() {
+        let files: Vec<PathBuf> = limit_files("5:cpu:/a\n4:memory:/\n0::/system.slice/db\n").collect();
+        let expected = [
+            "memory/memory.limit_in_bytes",
+            "system.slice/db/memory.max",
+            "system.slice/memory.max",
+            "memory.max",
+        ];
+        assert_eq!(files, expected.map(|file| Path::new("/sys/fs/cgroup").join(file)));
+    }
 
     #[test]
     fn sizes_are_read_in_bytes() {

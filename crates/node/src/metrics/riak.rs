@@ -30,6 +30,16 @@ impl Requests {
         self.pb_connections.record(Instant::now(), 1);
     }
 
+    pub fn latencies(&mut self) -> Value {
+        let summary = |window: &mut Window| {
+            let mut stats = Map::new();
+            let count = window.summarize(Instant::now(), "us", &mut stats);
+            stats.insert("count".into(), json!(count));
+            stats
+        };
+        json!({ "get": summary(&mut self.gets), "put": summary(&mut self.puts) })
+    }
+
     /// `versions` is the number of versions in the response, and `bytes` their total size.
     pub fn record(&mut self, operation: Operation, took: Duration, versions: u64, bytes: u64) {
         let now = Instant::now();

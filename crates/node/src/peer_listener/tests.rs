@@ -27,6 +27,7 @@ async fn start_listener() -> (SocketAddr, mpsc::Receiver<PeerInput>, Arc<Rejecti
         roster: Roster::default(),
         rejections: Arc::clone(&rejections),
         peer_inputs,
+        api: Weak::new(),
     };
     tokio::spawn(run(listener, inbox));
     (address, inputs, rejections)
@@ -36,7 +37,7 @@ async fn connect(address: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.expect("connected");
     let (reader, mut writer) = tokio::io::split(&mut stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-    credentials("n1").call("n2", &mut reader, &mut writer).await.expect("welcome");
+    credentials("n1").call("n2", Intent::Messages, &mut reader, &mut writer).await.expect("welcome");
     stream
 }
 
@@ -44,6 +45,15 @@ async fn wait_until_closed(stream: &mut TcpStream) {
     let mut rest = Vec::new();
     // A reset also ends the connection.
     drop(timeout(TIMEOUT, stream.read_to_end(&mut rest)).await.expect("closed in time"));
+}
+
+#[tokio::test]
+async fn an_unknown_node_learns_nothing_by_an_inquiry() {
+    let (address, mut inputs, _) = start_listener().await;
+    let n2 = crate::peer::Peer::new("n2".to_owned(), address.into(), 1);
+    let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
+    assert_eq!(result, Err("it does not know the node that asks".to_owned()));
+    assert!(inputs.try_recv().is_err(), "the core has heard of the inquiry");
 }
 
 #[tokio::test]

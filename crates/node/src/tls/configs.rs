@@ -54,7 +54,7 @@ impl Configs {
             .with_client_auth_cert(chain(certificate)?, key(own_key)?)
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
-        let configs = Self::new(server, Some(client), Expiry::read(certificate, "peers")?);
+        let configs = Self::new(server, Some(client), Expiry::read(certificate, Some(ca), "peers")?);
         Ok(Self { own_certificate: Some(own_certificate), ..configs })
     }
 
@@ -79,7 +79,7 @@ impl Configs {
         };
         let mut server = builder.with_single_cert(chain(certificate)?, key(own_key)?).map_err(unusable)?;
         server.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self::new(server, None, Expiry::read(certificate, "clients")?))
+        Ok(Self::new(server, None, Expiry::read(certificate, client_ca.first(), "clients")?))
     }
 
     /// Disables the resumption of sessions, so that every connection is checked against the current certificates.

@@ -1,4 +1,4 @@
-//! Reports when certificates expire, and warns in time.
+//! Reports when certificates expire, and warns in time. A chain is only valid as long as all its certificates are.
 
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::files::{chain, error_line};
+use crate::printable::printable;
 use crate::reload::FileContent;
 use crate::runtime::unix_seconds;
 
@@ -15,68 +16,127 @@ const DAY: i64 = 24 * 3_600;
 /// The node starts to warn this many days before a certificate expires.
 const WARNING_DAYS: i64 = 30;
 const REMIND_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
+const SUBJECT_CHARS_MAX: usize = 200;
+const OWN: &str = "own";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CertificateReport {
     pub file: String,
     /// The other side of the connections for which the certificate is used: `peers` or `clients`.
     pub shown_to: String,
+    /// One of `own`, `intermediate` and `authority`.
+    #[serde(default)]
+    pub role: String,
+    /// The place of the certificate in its file, from 1.
+    #[serde(default)]
+    pub position: usize,
+    #[serde(default)]
+    pub subject: String,
     /// The time is in seconds since 1970.
     pub expires: i64,
     /// The number is negative if the certificate has expired.
     pub days_left: i64,
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Expiry {
-    file: String,
-    shown_to: &'static str,
-    at: i64,
+impl CertificateReport {
+    pub(super) fn is_own(&self) -> bool {
+        self.role == OWN
+    }
 }
+
+/// The node's own certificate comes first.
+#[derive(Clone, Debug)]
+pub(super) struct Expiry(Vec<CertificateReport>);
 
 impl Expiry {
-    /// Reads the first certificate in `file`.
-    pub fn read(file: &FileContent, shown_to: &'static str) -> Result<Self, String> {
-        let chain = chain(file)?;
-        let (_, own) = X509Certificate::from_der(&chain[0])
-            .map_err(|error| error_line(file, &format!("contains no readable certificate: {error}")))?;
-        let at = own.validity().not_after.timestamp();
-        Ok(Self { file: file.path.display().to_string(), shown_to, at })
+    /// Reads all certificates of both files.
+    pub fn read(
+        own: &FileContent,
+        authorities: Option<&FileContent>,
+        shown_to: &str,
+    ) -> Result<Self, String> {
+        let files = [(Some(own), OWN, "intermediate"), (authorities, "authority", "authority")];
+        let mut reports = Vec::new();
+        for (file, first_role, later_role) in files {
+            let Some(file) = file else { continue };
+            for (position, der) in (1..).zip(chain(file)?) {
+                let role = if position == 1 { first_role } else { later_role };
+                let certificate = match X509Certificate::from_der(&der) {
+                    Ok((_, certificate)) => certificate,
+                    Err(error) if role == OWN => {
+                        return Err(error_line(file, &format!("contains no readable certificate: {error}")));
+                    }
+                    // TLS may work all the same.
+                    Err(error) => {
+                        let file = file.path.display();
+                        tracing::warn!(%file, position, %error, "cannot tell when this certificate expires");
+                        continue;
+                    }
+                };
+                reports.push(CertificateReport {
+                    file: file.path.display().to_string(),
+                    shown_to: shown_to.to_owned(),
+                    role: role.to_owned(),
+                    position,
+                    subject: printable(certificate.subject().to_string().as_bytes(), SUBJECT_CHARS_MAX),
+                    expires: certificate.validity().not_after.timestamp(),
+                    days_left: 0,
+                });
+            }
+        }
+        Ok(Self(reports))
     }
 
+    /// Only the node's own certificate counts, because the other side may know another way to its authority.
     pub fn problem(&self) -> Option<String> {
-        (self.at < unix_seconds()).then(|| format!("{}: it has expired", self.file))
+        let own = self.0.first()?;
+        (own.expires < unix_seconds()).then(|| format!("{}: it has expired", own.file))
     }
 
-    fn days_left(&self, now: i64) -> i64 {
-        (self.at - now).div_euclid(DAY)
-    }
-
-    pub fn report(&self) -> CertificateReport {
-        let Self { file, shown_to, at } = self.clone();
-        let days_left = self.days_left(unix_seconds());
-        CertificateReport { file, shown_to: shown_to.to_owned(), expires: at, days_left }
+    pub fn report(&self) -> Vec<CertificateReport> {
+        let now = unix_seconds();
+        let report = |it: &CertificateReport| CertificateReport {
+            days_left: (it.expires - now).div_euclid(DAY),
+            ..it.clone()
+        };
+        self.0.iter().map(report).collect()
     }
 }
 
+/// Remembers the last warnings: the times at which their certificates expire, and when they were logged.
 #[derive(Debug, Default)]
-pub(super) struct Reminder(Mutex<Option<(i64, tokio::time::Instant)>>);
+pub(super) struct Reminder(Mutex<Option<(Vec<i64>, tokio::time::Instant)>>);
 
 impl Reminder {
     pub fn remind(&self, expiry: &Expiry) {
-        let left = expiry.days_left(unix_seconds());
+        let mut expiring = expiry.report();
+        expiring.retain(|certificate| certificate.days_left <= WARNING_DAYS);
+        let times: Vec<i64> = expiring.iter().map(|certificate| certificate.expires).collect();
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due =
-            last.is_none_or(|(at, logged_at)| at != expiry.at || logged_at.elapsed() >= REMIND_INTERVAL);
-        if left > WARNING_DAYS || !is_due {
+        if last.as_ref().is_some_and(|(logged, at)| *logged == times && at.elapsed() < REMIND_INTERVAL) {
             return;
         }
-        *last = Some((expiry.at, tokio::time::Instant::now()));
-        let Expiry { file, shown_to, .. } = expiry;
-        if left < 0 {
-            tracing::error!(file, shown_to, "the certificate has expired; nobody will accept it");
-        } else {
-            tracing::warn!(file, shown_to, days_left = left, "the certificate expires soon");
+        *last = Some((times, tokio::time::Instant::now()));
+        for CertificateReport { file, shown_to, role, subject, days_left, .. } in expiring {
+            if days_left >= 0 {
+                tracing::warn!(file, shown_to, role, subject, days_left, "the certificate expires soon");
+            } else if role == OWN {
+                tracing::error!(
+                    file,
+                    shown_to,
+                    role,
+                    subject,
+                    "the certificate has expired; nobody will accept it"
+                );
+            } else {
+                tracing::error!(
+                    file,
+                    shown_to,
+                    role,
+                    subject,
+                    "the certificate has expired; replace or remove it"
+                );
+            }
         }
     }
 }

@@ -160,12 +160,12 @@ async fn valid_new_files_are_used_for_new_connections() {
     authority.certify("n2", -1);
     let (n1, n2) = (authority.node("n1", &ca), authority.node("n2", &ca));
     assert_error(&connect(&n1, &n2).await.0, "the other side's certificate has expired");
-    assert!(n2.report().expect("TLS").days_left < 0);
+    assert!(n2.report()[0].days_left < 0);
 
     authority.certify("n2", 400);
     n2.reload();
     assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'));
-    assert!((399..=400).contains(&n2.report().expect("TLS").days_left));
+    assert!((399..=400).contains(&n2.report()[0].days_left));
 
     std::fs::copy(authority.path("n1.key"), authority.path("n2.key")).expect("copied");
     n2.reload();
@@ -215,7 +215,7 @@ fn a_certificate_that_was_always_in_doubt_can_be_renewed() {
     let n1 = authority.node("n1", &other.path("ca.pem"));
     authority.certify("n1", 400);
     n1.reload();
-    assert!(n1.report().expect("TLS").days_left > 300);
+    assert!(n1.report()[0].days_left > 300);
 }
 
 #[test]
@@ -234,4 +234,24 @@ fn unusable_files_are_refused_with_the_file_and_the_reason() {
     assert_error(&refusal("ca.pem", "n1.pem", "n1.pem"), "n1.pem: contains no PEM private key");
     assert_error(&refusal("ca.pem", "n1.pem", "n2.key"), "n2.key: is not the key of the certificate in");
     assert_eq!(refusal("ca.pem", "n1.pem", "n1.key"), Ok(()));
+}
+
+#[test]
+fn every_certificate_of_the_chain_is_reported() {
+    let root = Authority::new();
+    let mut params = CertificateParams::default();
+    params.distinguished_name.push(DnType::CommonName, "middle");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.not_after = (SystemTime::now() + Duration::from_hours(5 * 24 + 12)).into();
+    let key = KeyPair::generate().expect("a key");
+    let certificate = params.signed_by(&key, &root.issuer).expect("signed");
+    let middle = Authority { issuer: Issuer::new(params, key), ..Authority::new() };
+    middle.certify("n1", 100);
+    let own = std::fs::read_to_string(middle.path("n1.pem")).expect("written");
+    std::fs::write(middle.path("n1.pem"), own + &certificate.pem()).expect("written");
+
+    let reports = middle.node("n1", &root.path("ca.pem")).report();
+    let places: Vec<_> = reports.iter().map(|it| (it.role.as_str(), it.position)).collect();
+    assert_eq!(places, [("own", 1), ("intermediate", 2), ("authority", 1)]);
+    assert_eq!((reports[1].subject.as_str(), reports[1].days_left), ("CN=middle", 5));
 }

@@ -95,8 +95,8 @@ impl Transport {
         self.0.as_ref()?.files.present().problem()
     }
 
-    pub fn report(&self) -> Option<CertificateReport> {
-        self.0.as_ref().map(|tls| tls.files.present().expiry.report())
+    pub fn report(&self) -> Vec<CertificateReport> {
+        self.0.iter().flat_map(|tls| tls.files.present().expiry.report()).collect()
     }
 
     #[cfg(test)]
@@ -104,7 +104,7 @@ impl Transport {
         self.0.iter().for_each(|tls| tls.files.reload());
     }
 
-    /// Reloads the files when they change, and logs a warning before the certificate expires.
+    /// Reloads the files when they change, and logs a warning before a certificate expires.
     pub async fn watch(self) {
         let Some(tls) = self.0 else { return };
         let remind = async {

@@ -1,0 +1,170 @@
+//! Lets one node ask another for something that only people need: its clock, its status, or its record of a key.
+//!
+//! An inquiry has a connection of its own to the port for peers, with the usual TLS and handshake. The caller sends one
+//! [`Question`], and gets one [`Reply`]. The core sees nothing of it, so an inquiry can neither repair a key nor make a
+//! peer look alive.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::storage::StorageError;
+use prost::Message;
+use tokio::io::{AsyncWrite, AsyncWriteExt};
+use tokio::time::timeout;
+
+use crate::client_api::ClientApi;
+use crate::clocks::ClockReport;
+use crate::frame::{self, FrameError};
+use crate::handshake::{Credentials, HandshakeError, Intent};
+use crate::peer::{self, Connection, Peer};
+use crate::runtime::{self, JoinSet};
+
+/// A node that takes longer counts as one that does not answer.
+pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The longest key fits.
+const QUESTION_BYTES_MAX: usize = 64 << 10;
+const REPLY_BYTES_MAX: usize = 64 << 20;
+/// The number of client requests for which a node asks all members at the same time. Further ones wait.
+pub(crate) const SURVEYS_MAX: usize = 4;
+
+/// Every reply has the clock, so the default question asks only for that.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Question {
+    #[prost(bool, tag = "1")]
+    wants_summary: bool,
+    /// The caller wants the record of this key.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    key: Option<Bytes>,
+}
+
+impl Question {
+    pub fn summary() -> Self {
+        Self { wants_summary: true, key: None }
+    }
+
+    pub fn record(key: &Key) -> Self {
+        Self { wants_summary: false, key: Some(cartwheel_wire::encode_key(key)) }
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+struct Reply {
+    /// The time at which the node sent the reply, in microseconds since 1970.
+    #[prost(uint64, tag = "1")]
+    clock_us: u64,
+    #[prost(bytes = "bytes", tag = "2")]
+    content: Bytes,
+    #[prost(string, optional, tag = "3")]
+    error: Option<String>,
+}
+
+/// The content of a reply, or the reason why there is none. The content is a summary in JSON, or an encoded record. It is
+/// empty if the node has no record.
+pub(crate) type Content = Result<Bytes, String>;
+
+/// The nodes that the cluster knows, and the ways to its active members.
+#[derive(Debug)]
+pub(crate) struct Directory {
+    pub me: NodeId,
+    pub names: BTreeMap<NodeId, String>,
+    /// This node has no link to itself, nor to a member whose address it does not know.
+    pub members: Vec<(NodeId, Option<Arc<Peer>>)>,
+    pub credentials: Arc<Credentials>,
+}
+
+impl Directory {
+    pub fn name(&self, node: NodeId) -> String {
+        self.names.get(&node).cloned().unwrap_or_else(|| node.to_string())
+    }
+}
+
+pub(crate) async fn ask(
+    peer: &Peer,
+    credentials: &Credentials,
+    question: &Question,
+) -> Result<(Bytes, ClockReport), String> {
+    let exchange = async {
+        let (mut reader, mut writer) = peer::connect(peer, credentials, Intent::Inquiry).await?;
+        reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
+        let (asked_us, began) = (runtime::unix_micros(), tokio::time::Instant::now());
+        send(&mut writer, question).await?;
+        let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
+        Ok((ClockReport::measure(asked_us, reply.clock_us, began.elapsed()), reply))
+    };
+    let result = timeout(INQUIRY_TIMEOUT, exchange).await.map_err(|_| no_answer())?;
+    let (clock, Reply { content, error, .. }) = result.map_err(|error: HandshakeError| error.to_string())?;
+    error.map_or(Ok((content, clock)), Err)
+}
+
+/// Reads the question of a caller, and sends what `respond` returns.
+pub(crate) async fn answer<F: Future<Output = Content>>(
+    (mut reader, mut writer): Connection,
+    respond: impl FnOnce(Question) -> F,
+) -> Result<(), HandshakeError> {
+    reader.payload_max = QUESTION_BYTES_MAX;
+    let question = Question::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
+    let (content, error) = match respond(question).await {
+        Ok(content) => (content, None),
+        Err(error) => (Bytes::new(), Some(error)),
+    };
+    Ok(send(&mut writer, &Reply { clock_us: runtime::unix_micros(), content, error }).await?)
+}
+
+async fn send(writer: &mut (impl AsyncWrite + Unpin), message: &impl Message) -> Result<(), FrameError> {
+    let mut out = BytesMut::new();
+    frame::put(&mut out, usize::MAX, |out| _ = message.encode(out));
+    writer.write_all(&out).await?;
+    Ok(writer.flush().await?)
+}
+
+fn no_answer() -> String {
+    format!("no answer within {} s", INQUIRY_TIMEOUT.as_secs())
+}
+
+impl ClientApi {
+    /// Asks all active members at once, including this node. The result has an entry for each of them.
+    pub async fn survey(&self, directory: &Directory, question: Question) -> BTreeMap<NodeId, Content> {
+        let _permit = self.surveys.acquire().await;
+        let (mut contents, mut inquiries) = (BTreeMap::new(), JoinSet::new());
+        for (node, peer) in directory.members.iter().cloned() {
+            contents.insert(node, Err("its address is not known".to_owned()));
+            let Some(peer) = peer else { continue };
+            let (credentials, question) = (Arc::clone(&directory.credentials), question.clone());
+            inquiries.spawn(async move { (node, ask(&peer, &credentials, &question).await) });
+        }
+        let own = timeout(INQUIRY_TIMEOUT, self.reply_to(question)).await;
+        contents.insert(directory.me, own.unwrap_or_else(|_| Err(no_answer())));
+        while let Some(joined) = inquiries.join_next().await {
+            contents.extend(joined.map(|(node, result)| (node, result.map(|(content, _)| content))));
+        }
+        contents
+    }
+
+    pub async fn reply_to(&self, question: Question) -> Content {
+        match question.key {
+            Some(key) => self.own_record(&key).await,
+            None if question.wants_summary => Ok(self.summary().await?.to_string().into()),
+            None => Ok(Bytes::new()),
+        }
+    }
+
+    async fn own_record(&self, key: &[u8]) -> Content {
+        let key = cartwheel_wire::decode_key(key).map_err(|error| error.to_string())?;
+        let inspector = self.inspector.clone();
+        let record = match runtime::blocking(move || inspector.record(&key)).await {
+            Ok(Ok(Some(record))) => record,
+            Ok(Ok(None)) => return Ok(Bytes::new()),
+            Ok(Err(StorageError::Corrupt)) => return Err("its record fails the checksum".to_owned()),
+            _ => return Err("its store cannot be read".to_owned()),
+        };
+        let bytes = record.siblings.value_bytes();
+        if bytes > REPLY_BYTES_MAX as u64 {
+            return Err(format!("its values have {bytes} bytes; at most {REPLY_BYTES_MAX} can be compared"));
+        }
+        cartwheel_wire::encode_record(&record).map(Bytes::from).map_err(|error| error.to_string())
+    }
+}

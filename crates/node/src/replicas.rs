@@ -1,0 +1,272 @@
+//! Shows a key on its replicas: `GET /replicas?type=TYPE&bucket=BUCKET&key=KEY`.
+//!
+//! The node asks every member for its record, because any member can have a hint. It compares the records, and sends
+//! them nowhere.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use cartwheel_core::Key;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::replica::Record;
+use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVector};
+use cartwheel_riak::content::Content;
+use percent_encoding::percent_decode_str;
+use serde::{Deserialize, Serialize};
+
+use crate::client_api::ClientApi;
+use crate::cluster::AdminError;
+use crate::inquiry::{Directory, Question};
+use crate::printable::{printable, printable_key};
+use crate::server::NodeRequest;
+
+const PREVIEW_CHARS_MAX: usize = 60;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ObjectReport {
+    pub key: String,
+    pub partition: u32,
+    /// This is true if all homes have answered, and none lacks a version that another node has shown.
+    pub homes_agree: bool,
+    /// The result in words.
+    pub verdict: String,
+    /// The homes in order, then the other members that have a record or did not answer.
+    pub replicas: Vec<ReplicaReport>,
+    /// Each version that any of the replicas has.
+    pub versions: Vec<VersionReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    pub node: String,
+    pub is_home: bool,
+    pub state: ReplicaState,
+    /// The reason why the state is unknown.
+    pub error: Option<String>,
+    /// The dots of its versions.
+    pub versions: Vec<String>,
+    /// The dots of the current versions that it does not have.
+    pub lacks: Vec<String>,
+    /// The highest dot of each actor that it knows.
+    pub vector_clock: Vec<String>,
+    /// The homes to which it still has to deliver the key.
+    pub hints: Vec<String>,
+}
+
+/// Compares the state of a replica with the merged state of all that have answered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReplicaState {
+    Current,
+    Behind,
+    /// The replica has no version, but another one has.
+    Missing,
+    /// No replica that has answered has a version.
+    Empty,
+    Unknown,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct VersionReport {
+    /// A dot has the form `NODE.STORE.BOOT.ACTOR:COUNTER`.
+    pub dot: String,
+    /// This is false if another version replaces this one when the replicas merge.
+    pub is_current: bool,
+    /// The vector clock that the writer had read.
+    pub past: Vec<String>,
+    /// The time is in the form of RFC 3339.
+    pub written_at: String,
+    /// One of `value`, `tombstone`, `counter`, `set`, `gset`, `map` and `hll`.
+    pub kind: String,
+    pub bytes: u64,
+    pub content_type: Option<String>,
+    /// The beginning of a value, with escapes for what is not printable.
+    pub preview: Option<String>,
+}
+
+/// The place of a key in the ring. During a ring change, `homes` has the old and the new ones.
+#[derive(Debug)]
+pub(crate) struct KeyPlace {
+    pub partition: u32,
+    pub homes: Vec<NodeId>,
+    pub policy: Policy,
+}
+
+/// Names are percent-encoded bytes, and `+` stands for a space.
+pub(crate) fn key_in(query: Option<&str>) -> Result<Key, AdminError> {
+    let invalid =
+        |why: &str| AdminError::new("invalid", format!("{why}; use ?bucket=B&key=K, and perhaps &type=T"));
+    let mut names: [Option<Vec<u8>>; 3] = Default::default();
+    for pair in query.unwrap_or_default().split('&').filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        let index = ["type", "bucket", "key"].iter().position(|known| *known == name);
+        let index = index.ok_or_else(|| invalid(&format!("{name:?} is not a parameter")))?;
+        let value: Vec<u8> = percent_decode_str(&value.replace('+', " ")).collect();
+        if value.is_empty() || names[index].replace(value).is_some() {
+            return Err(invalid(&format!("{name} is empty, or given twice")));
+        }
+    }
+    let [bucket_type, Some(bucket), Some(key)] = names else {
+        return Err(invalid("the bucket or the key is missing"));
+    };
+    let key = Key::typed(bucket_type.as_deref().unwrap_or(Key::DEFAULT_TYPE), &bucket, &key);
+    let max = cartwheel_wire::limits::KEY_BYTES_MAX;
+    let too_long = || AdminError::new("invalid", format!("type, bucket and key have more than {max} bytes"));
+    Some(key).filter(cartwheel_wire::key_fits).ok_or_else(too_long)
+}
+
+impl ClientApi {
+    pub async fn replicas_of(&self, key: &Key) -> Result<ObjectReport, AdminError> {
+        let place = self.send_request(|answer| NodeRequest::Place(key.clone(), answer)).await??;
+        let directory = self.send_request(NodeRequest::Directory).await?;
+        let decode = |content: bytes::Bytes| match content.is_empty() {
+            true => Ok(Record::default()),
+            false => cartwheel_wire::decode_record(content).map_err(|error| error.to_string()),
+        };
+        let contents = self.survey(&directory, Question::record(key)).await;
+        let records = contents.into_iter().map(|(node, content)| (node, content.and_then(decode))).collect();
+        Ok(compare(key, &place, records, &directory))
+    }
+}
+
+fn compare(
+    key: &Key,
+    place: &KeyPlace,
+    mut records: BTreeMap<NodeId, Result<Record, String>>,
+    names: &Directory,
+) -> ObjectReport {
+    for home in &place.homes {
+        records.entry(*home).or_insert_with(|| Err("it is no longer a member".to_owned()));
+    }
+    let states = || records.values().flatten().map(|record| &record.siblings);
+    let merged = states().fold(Siblings::default(), |merged, state| merged.merge(state, place.policy));
+    let versions: BTreeMap<Dot, &Version> =
+        states().flat_map(Siblings::versions).map(|version| (version.dot, version)).collect();
+    let mut versions: Vec<&Version> = versions.into_values().collect();
+    versions.sort_by_key(|version| version.written_at);
+    let is_of_interest =
+        |node: &&NodeId| !place.homes.contains(node) && records[*node] != Ok(Record::default());
+    let mut others: Vec<&NodeId> = records.keys().filter(is_of_interest).collect();
+    others.sort_by_key(|node| names.name(**node));
+    let report = |node: &NodeId| ReplicaReport {
+        is_home: place.homes.contains(node),
+        ..ReplicaReport::of(*node, &records[node], &merged, names)
+    };
+    let replicas: Vec<ReplicaReport> = place.homes.iter().chain(others).map(report).collect();
+    let (homes_agree, verdict) = verdict(&replicas);
+    let versions = versions.into_iter().map(|version| VersionReport::of(version, &merged, names)).collect();
+    ObjectReport {
+        key: printable_key(key),
+        partition: place.partition,
+        homes_agree,
+        verdict,
+        replicas,
+        versions,
+    }
+}
+
+fn verdict(replicas: &[ReplicaReport]) -> (bool, String) {
+    use ReplicaState::{Behind, Current, Empty, Missing, Unknown};
+    let homes = || replicas.iter().filter(|replica| replica.is_home);
+    let homes_agree = homes().all(|home| matches!(home.state, Current | Empty));
+    let mut sentences = Vec::new();
+    if homes_agree {
+        let is_empty = homes().all(|home| home.state == Empty);
+        sentences.push(if is_empty { "No home has the key." } else { "All homes agree." }.to_owned());
+    }
+    let differing = homes().filter(|home| matches!(home.state, Behind | Missing));
+    let silent = replicas.iter().filter(|replica| replica.state == Unknown);
+    for (words, nodes) in [("Not up to date", differing.collect::<Vec<_>>()), ("No answer", silent.collect())]
+    {
+        if !nodes.is_empty() {
+            let nodes: Vec<&str> = nodes.iter().map(|replica| replica.node.as_str()).collect();
+            sentences.push(format!("{words}: {}.", nodes.join(", ")));
+        }
+    }
+    (homes_agree, sentences.join(" "))
+}
+
+impl ReplicaReport {
+    fn of(node: NodeId, record: &Result<Record, String>, merged: &Siblings, names: &Directory) -> Self {
+        let nothing = Record::default();
+        let Record { siblings, hints, .. } = record.as_ref().unwrap_or(&nothing);
+        let state = match record {
+            Err(_) => ReplicaState::Unknown,
+            Ok(_) if merged.is_empty() => ReplicaState::Empty,
+            Ok(_) if siblings.is_empty() => ReplicaState::Missing,
+            Ok(_) if siblings.is_same_set(merged) => ReplicaState::Current,
+            Ok(_) => ReplicaState::Behind,
+        };
+        let lacks = merged.versions().iter().filter(|version| record.is_ok() && !has(siblings, version.dot));
+        Self {
+            node: names.name(node),
+            is_home: false,
+            state,
+            error: record.as_ref().err().map(|error| printable(error.as_bytes(), 500)),
+            versions: siblings.versions().iter().map(|version| dot_text(version.dot, names)).collect(),
+            lacks: lacks.map(|version| dot_text(version.dot, names)).collect(),
+            vector_clock: clock_text(&siblings.context().0, names),
+            hints: hints.iter().map(|home| names.name(*home)).collect(),
+        }
+    }
+}
+
+impl VersionReport {
+    fn of(version: &Version, merged: &Siblings, names: &Directory) -> Self {
+        let (kind, bytes, content) = match &version.value {
+            Value::Tombstone => ("tombstone".to_owned(), 0, None),
+            Value::DataType(value) => {
+                (format!("{:?}", value.kind()).to_lowercase(), value.value_bytes(), None)
+            }
+            Value::Data(data) => {
+                let content = Content::from_data(data).ok();
+                let bytes = content.as_ref().map_or(data.len(), |content| content.value.len());
+                ("value".to_owned(), bytes as u64, content)
+            }
+        };
+        // A client's context can claim any time, and RFC 3339 ends with the year 9999.
+        let written_at =
+            Duration::from_micros(version.written_at.0).min(Duration::from_secs(253_402_300_799));
+        let show = |bytes: &[u8]| printable(bytes, PREVIEW_CHARS_MAX);
+        Self {
+            dot: dot_text(version.dot, names),
+            is_current: has(merged, version.dot),
+            past: clock_text(&version.past, names),
+            written_at: humantime::format_rfc3339_millis(SystemTime::UNIX_EPOCH + written_at).to_string(),
+            kind,
+            bytes,
+            content_type: content.as_ref().and_then(|content| content.content_type.as_deref()).map(show),
+            preview: content.map(|content| show(&content.value)),
+        }
+    }
+}
+
+fn has(state: &Siblings, dot: Dot) -> bool {
+    state.versions().iter().any(|version| version.dot == dot)
+}
+
+/// A few digits of the store tell apart the counts of a node that has lost its disk.
+fn dot_text(Dot { actor, counter }: Dot, names: &Directory) -> String {
+    let (node, store) = (names.name(actor.node), actor.store.0 >> 48);
+    format!("{node}.{store:04x}.{}.{}:{counter}", actor.boot, actor.sequence)
+}
+
+fn clock_text(clock: &VersionVector, names: &Directory) -> Vec<String> {
+    clock.entries().iter().map(|dot| dot_text(*dot, names)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_names_exactly_one_key() {
+        assert_eq!(key_in(Some("key=a+%ff%2B&bucket=b")), Ok(Key::new(b"b", b"a \xff+")));
+        assert_eq!(key_in(Some("type=t&bucket=b&key=..")), Ok(Key::typed(b"t", b"b", b"..")));
+        let long = format!("bucket=b&key={}", "k".repeat(32_000));
+        for query in ["", "bucket=b", "bucket=b&key=", "bucket=a&bucket=b&key=k", "bucket=b&key=k&r=1", &long]
+        {
+            assert_eq!(key_in(Some(query)).map_err(|refused| refused.error), Err("invalid".to_owned()));
+        }
+    }
+}

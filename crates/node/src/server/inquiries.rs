@@ -1,0 +1,37 @@
+//! Tells the tasks that ask other nodes whom they can ask, and where a key belongs.
+
+use cartwheel_core::{ClientError, Key};
+
+use super::Server;
+use crate::cluster::AdminError;
+use crate::inquiry::Directory;
+use crate::printable::printable;
+use crate::replicas::KeyPlace;
+
+impl Server {
+    pub(super) fn directory(&self) -> Directory {
+        let status = self.node.status();
+        let members = &status.cluster().members;
+        let names = members.iter().map(|(node, member)| (*node, member.contact.value.name.clone()));
+        Directory {
+            me: status.node(),
+            names: names.filter(|(_, name)| !name.is_empty()).collect(),
+            members: status.cluster().active().map(|node| (node, self.peers.get(node))).collect(),
+            credentials: self.peers.credentials(),
+        }
+    }
+
+    pub(super) fn place_of(&self, key: &Key) -> Result<KeyPlace, AdminError> {
+        let status = self.node.status();
+        if !status.serves() {
+            return Err(AdminError::new("not_a_member", ClientError::NotAMember.to_string()));
+        }
+        if !status.cluster().has_type(key.bucket_type()) {
+            let name = printable(key.bucket_type(), 100);
+            return Err(AdminError::new("not_found", format!("there is no active bucket type \"{name}\"")));
+        }
+        let (ring, props) = (&status.cluster().ring, status.effective_props_of_key(key));
+        let homes = ring.placement(key.token(), props.n).homes();
+        Ok(KeyPlace { partition: ring.partition(key.token()).0, homes, policy: props.policy })
+    }
+}

@@ -1,0 +1,103 @@
+//! Logs the client requests that take longer than `slow_request_ms`, and remembers the latest ones for the status page.
+
+mod traces;
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::time::Now;
+use serde::{Deserialize, Serialize};
+
+use self::traces::Trace;
+use crate::printable::printable_key;
+use crate::rejections::RejectionCounter;
+
+pub(crate) use traces::Traces;
+
+const LATEST_MAX: usize = 20;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowReport {
+    /// The setting `slow_request_ms`.
+    pub limit_ms: u64,
+    /// The number of slow requests since the start.
+    pub total: u64,
+    /// The latest ones that were logged, newest first.
+    pub latest: VecDeque<SlowRequest>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlowRequest {
+    /// The time is in milliseconds since 1970.
+    pub ended_at_ms: u64,
+    pub operation: String,
+    pub key: String,
+    pub outcome: String,
+    pub took_ms: u64,
+    /// What the request waited for, in the order in which the waits began. They can overlap.
+    pub waits: Vec<WaitReport>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WaitReport {
+    /// For example `queue`, `write to own disk` or `write to n2`.
+    pub what: String,
+    /// The wait began this long after the request.
+    pub after_ms: u64,
+    pub took_ms: u64,
+    /// This is false if the request ended first.
+    pub is_answered: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct SlowRequests {
+    pub traces: Traces,
+    limit: Duration,
+    counter: RejectionCounter,
+    latest: VecDeque<SlowRequest>,
+}
+
+impl SlowRequests {
+    /// With a limit of 0, no request is traced.
+    pub fn new(limit_ms: u64) -> Self {
+        let limit = Duration::from_millis(limit_ms);
+        Self {
+            traces: Traces::default(),
+            limit,
+            counter: RejectionCounter::default(),
+            latest: VecDeque::new(),
+        }
+    }
+
+    pub fn is_on(&self) -> bool {
+        !self.limit.is_zero()
+    }
+
+    pub fn on_end(&mut self, trace: &Trace, outcome: &str, now: Now, name: impl Fn(NodeId) -> String) {
+        let took = now.monotonic.since(trace.received_at);
+        if took < self.limit {
+            return;
+        }
+        let Some(unsaid) = self.counter.count() else { return };
+        let (operation, key, took_ms) = (trace.operation.name(), printable_key(&trace.key), millis(took));
+        let waits = trace.waits(now.monotonic, name);
+        let words = |wait: &WaitReport| {
+            format!("{} {} ms{}", wait.what, wait.took_ms, if wait.is_answered { "" } else { " (no answer)" })
+        };
+        let waited_for = waits.iter().map(words).collect::<Vec<_>>().join(", ");
+        tracing::warn!(operation, key, outcome, took_ms, waited_for, unsaid, "slow request");
+        let (operation, outcome) = (operation.to_owned(), outcome.to_owned());
+        let ended_at_ms = now.wall.0 / 1_000;
+        self.latest.push_front(SlowRequest { ended_at_ms, operation, key, outcome, took_ms, waits });
+        self.latest.truncate(LATEST_MAX);
+    }
+
+    pub fn report(&self) -> SlowReport {
+        SlowReport { limit_ms: millis(self.limit), total: self.counter.total(), latest: self.latest.clone() }
+    }
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,245 @@
+//! Follows each running client request through the inputs and outputs of the core, to learn what it waits for.
+//!
+//! The core does not say for which request it sends a message. An output belongs to a request if it has the request's key,
+//! and if the input that caused it belongs to that request too. A timeout or a sync can concern many requests. What it
+//! causes goes to the request that has already used the same operation id, or else to the oldest one with that key.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_core::id::{CallId, NodeId, OpId};
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::ring::Token;
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::time::Instant;
+use cartwheel_core::{Input, Key};
+
+use super::{WaitReport, millis};
+use crate::metrics::Operation;
+
+const WAITS_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct Traces {
+    running: BTreeMap<CallId, Trace>,
+    by_token: BTreeSet<(Token, CallId)>,
+    owners: BTreeMap<WaitId, CallId>,
+    /// The cause of the outputs that the core returns next.
+    cause: Cause,
+}
+
+#[derive(Debug)]
+pub(crate) struct Trace {
+    pub operation: Operation,
+    pub key: Key,
+    /// The time at which the connection passed the request on, and the time at which the core got it.
+    pub received_at: Instant,
+    began_at: Instant,
+    waits: Vec<Wait>,
+}
+
+#[derive(Debug)]
+struct Wait {
+    id: WaitId,
+    /// `None`: the request waits for this node's store.
+    peer: Option<NodeId>,
+    words: &'static str,
+    began_at: Instant,
+    ended_at: Option<Instant>,
+}
+
+/// Updates come first, so that one range has all those that a sync ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum WaitId {
+    Update(Ticket),
+    Read(Ticket),
+    Peer(OpId),
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Cause {
+    Request(CallId),
+    AnyRequest,
+    #[default]
+    Other,
+}
+
+impl Traces {
+    pub fn begin(
+        &mut self,
+        call: CallId,
+        operation: Operation,
+        key: Key,
+        received_at: Instant,
+        now: Instant,
+    ) {
+        self.by_token.insert((key.token(), call));
+        self.running.insert(call, Trace { operation, key, received_at, began_at: now, waits: Vec::new() });
+    }
+
+    pub fn end(&mut self, call: CallId) -> Option<Trace> {
+        let trace = self.running.remove(&call)?;
+        self.by_token.remove(&(trace.key.token(), call));
+        for wait in &trace.waits {
+            self.owners.remove(&wait.id);
+        }
+        Some(trace)
+    }
+
+    pub fn on_input(&mut self, input: &Input, now: Instant) {
+        use ForwardMessage::{Declined, Ended, Reply};
+        use ReplicaMessage::{DigestReply, Held, ReadReply, WriteReply};
+        self.cause = match input {
+            Input::Client(request) => Cause::Request(request.call),
+            Input::Timeout => Cause::AnyRequest,
+            Input::Peer {
+                from,
+                message:
+                    Message::Replica(
+                        ReadReply { op, .. }
+                        | DigestReply { op, .. }
+                        | WriteReply { op, .. }
+                        | Held { op, .. },
+                    )
+                    | Message::Forward(Reply { op, .. } | Declined { op, .. } | Ended { op, .. }),
+            } => self.end_wait(WaitId::Peer(*op), Some(*from), now),
+            Input::Storage(StorageCompletion::Read { ticket, .. }) => {
+                self.end_wait(WaitId::Read(*ticket), None, now)
+            }
+            // An update that has succeeded still waits for its sync.
+            Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(_)) }) => {
+                self.owners.get(&WaitId::Update(*ticket)).map_or(Cause::Other, |call| Cause::Request(*call))
+            }
+            Input::Storage(StorageCompletion::Applied { ticket, .. }) => {
+                self.end_wait(WaitId::Update(*ticket), None, now)
+            }
+            Input::Storage(StorageCompletion::Synced { through }) => {
+                while let Some((&id, _)) = self.owners.range(..=WaitId::Update(*through)).next() {
+                    self.end_wait(id, None, now);
+                    self.owners.remove(&id);
+                }
+                Cause::AnyRequest
+            }
+            _ => Cause::Other,
+        };
+    }
+
+    pub fn on_send(&mut self, to: NodeId, message: &Message, now: Instant) {
+        use ReplicaMessage::{Read, ReadDigest, Write};
+        let (op, key, words) = match message {
+            Message::Replica(Read { op, key } | ReadDigest { op, key, .. }) => (op, key, "read from"),
+            Message::Replica(Write { op, key, .. }) => (op, key, "write to"),
+            Message::Forward(ForwardMessage::Offer { op, key, .. }) => (op, key, "forward to"),
+            _ => return,
+        };
+        self.add(key, Wait { id: WaitId::Peer(*op), peer: Some(to), words, began_at: now, ended_at: None });
+    }
+
+    pub fn on_storage(&mut self, StorageRequest { ticket, op }: &StorageRequest, now: Instant) {
+        let (id, key, words) = match op {
+            StorageOp::Read { key } => (WaitId::Read(*ticket), key, "read from own disk"),
+            StorageOp::Apply { key, .. } => (WaitId::Update(*ticket), key, "write to own disk"),
+            _ => return,
+        };
+        self.add(key, Wait { id, peer: None, words, began_at: now, ended_at: None });
+    }
+
+    fn add(&mut self, key: &Key, wait: Wait) {
+        let owner = self.owners.get(&wait.id).copied().or_else(|| match self.cause {
+            Cause::Request(call) => Some(call),
+            Cause::AnyRequest => self.oldest_with(key),
+            Cause::Other => None,
+        });
+        let Some((call, trace)) = owner.and_then(|call| Some((call, self.running.get_mut(&call)?))) else {
+            return;
+        };
+        let is_repeated = trace.waits.iter().any(|it| it.is_open(wait.id, wait.peer));
+        if trace.key == *key && !is_repeated && trace.waits.len() < WAITS_MAX {
+            self.owners.insert(wait.id, call);
+            trace.waits.push(wait);
+        }
+    }
+
+    fn oldest_with(&self, key: &Key) -> Option<CallId> {
+        let calls = (key.token(), CallId(0))..=(key.token(), CallId(u64::MAX));
+        self.by_token.range(calls).next().map(|(_, call)| *call)
+    }
+
+    fn end_wait(&mut self, id: WaitId, peer: Option<NodeId>, now: Instant) -> Cause {
+        let Some(call) = self.owners.get(&id) else { return Cause::Other };
+        let waits = self.running.get_mut(call).into_iter().flat_map(|trace| &mut trace.waits);
+        waits.filter(|wait| wait.is_open(id, peer)).for_each(|wait| wait.ended_at = Some(now));
+        Cause::Request(*call)
+    }
+}
+
+impl Wait {
+    fn is_open(&self, id: WaitId, peer: Option<NodeId>) -> bool {
+        self.id == id && self.peer == peer && self.ended_at.is_none()
+    }
+}
+
+impl Trace {
+    pub fn waits(&self, now: Instant, name: impl Fn(NodeId) -> String) -> Vec<WaitReport> {
+        let report = |what, began_at: Instant, ended_at: Option<Instant>| WaitReport {
+            what,
+            after_ms: millis(began_at.since(self.received_at)),
+            took_ms: millis(ended_at.unwrap_or(now).since(began_at)),
+            is_answered: ended_at.is_some(),
+        };
+        let queue = report("queue".to_owned(), self.received_at, Some(self.began_at));
+        let others = self.waits.iter().map(|Wait { peer, words, began_at, ended_at, .. }| {
+            let what = peer.map_or_else(|| (*words).to_owned(), |peer| format!("{words} {}", name(peer)));
+            report(what, *began_at, *ended_at)
+        });
+        std::iter::once(queue).chain(others).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use cartwheel_core::version::Siblings;
+
+    use super::*;
+
+    fn at(ms: u64) -> Instant {
+        Instant::default() + Duration::from_millis(ms)
+    }
+
+    #[test]
+    fn a_request_gets_its_own_waits_and_leaves_nothing_behind() {
+        let (mut traces, key) = (Traces::default(), Key::new(b"b", b"k"));
+        let read = |op| Message::Replica(ReplicaMessage::Read { op: OpId(op), key: key.clone() });
+        let from_n2 = |message| Input::Peer { from: NodeId(2), message };
+        for call in [1, 2] {
+            traces.begin(CallId(call), Operation::Get, key.clone(), at(0), at(5));
+            traces.cause = Cause::Request(CallId(call));
+            [2, 3].into_iter().for_each(|node| traces.on_send(NodeId(node), &read(call), at(5)));
+        }
+        let reply = ReplicaMessage::ReadReply { op: OpId(2), result: Ok(Siblings::default()) };
+        traces.on_input(&from_n2(Message::Replica(reply)), at(12));
+        // Another coordinator reads the same key here.
+        traces.on_input(&from_n2(read(7)), at(20));
+        traces.on_storage(
+            &StorageRequest { ticket: Ticket(1), op: StorageOp::Read { key: key.clone() } },
+            at(20),
+        );
+        traces.on_input(&Input::Timeout, at(255));
+        traces.on_send(NodeId(4), &read(2), at(255));
+
+        let mut waits = |call| {
+            let waits = traces.end(CallId(call)).expect("traced").waits(at(300), |node| node.to_string());
+            waits
+                .iter()
+                .map(|it| format!("{} {} {}", it.what, it.took_ms, it.is_answered))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(waits(1), ["queue 5 true", "read from n2 295 false", "read from n3 295 false"]);
+        assert_eq!(
+            waits(2),
+            ["queue 5 true", "read from n2 7 true", "read from n3 295 false", "read from n4 45 false"]
+        );
+        assert!(traces.owners.is_empty() && traces.by_token.is_empty());
+    }
+}

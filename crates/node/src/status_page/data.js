@@ -1,0 +1,57 @@
+// Describes what the node sends, and fetches it.
+
+/**
+ * @typedef {{ all: number, done: number }} Progress
+ * @typedef {{ name: string, status: string, seen: string, zone: string, owns: number, owns_next: number, recovering: boolean,
+ *   transfers: Progress }} Member
+ * @typedef {{ epoch: number, phase: string, n: number, homes: string[][], next_owners: string[] | null }} RingView
+ * @typedef {{ cluster: string, node: string, ring: RingView, members: Member[], staged: { node: string, change: string }[],
+ *   transfers: Progress }} ClusterView
+ * @typedef {{ disk_bytes: number, free_bytes: number, needed_bytes: number, store_bytes: number, damaged_files: number,
+ *   keys: number | null }} Disk
+ * @typedef {{ what: string, after_ms: number, took_ms: number, is_answered: boolean }} Wait
+ * @typedef {{ ended_at_ms: number, operation: string, key: string, outcome: string, took_ms: number, waits: Wait[] }} SlowRequest
+ * @typedef {{ offset_us: number, error_us: number }} ClockOffset
+ * @typedef {{ serves: boolean, held_back?: string, suspected: string[], recovering: number, handoff_open: number, disk: Disk | null,
+ *   hints: { home: string, keys: number, bytes: number }[], memory: { bytes: number, limit_bytes: number } | null,
+ *   peers: { name: string, clock: ClockOffset | null }[], certificates: { file: string, subject: string, days_left: number }[],
+ *   slow_requests: { limit_ms: number, total: number, latest: SlowRequest[] } }} NodeStatus
+ * @typedef {{ count: number, us_median: number, us_99: number, us_100: number }} Latency
+ * @typedef {{ status?: NodeStatus, latencies?: { get: Latency, put: Latency }, error?: string }} Summary
+ * @typedef {{ cluster: ClusterView, nodes: Record<string, Summary> }} Overview
+ *
+ * @typedef {{ node: string, is_home: boolean, state: string, error: string | null, versions: string[], lacks: string[],
+ *   vector_clock: string[], hints: string[] }} Replica
+ * @typedef {{ dot: string, is_current: boolean, past: string[], written_at: string, kind: string, bytes: number,
+ *   preview: string | null }} KeyVersion
+ * @typedef {{ key: string, partition: number, homes_agree: boolean, verdict: string, replicas: Replica[], versions: KeyVersion[] }} KeyReport
+ */
+
+/** The node itself waits 3 seconds for the other members. */
+const FETCH_TIMEOUT_MS = 10_000;
+
+/** The path is relative, so that the page also works behind a proxy. @param {string} path */
+export async function load(path) {
+  const address = new URL(path, location.origin + location.pathname);
+  const response = await fetch(address, { signal: AbortSignal.timeout(FETCH_TIMEOUT_MS) }).catch(() => {
+    throw new Error("The node that serves this page does not answer.");
+  });
+  if (response.ok) return response.json();
+  const isJson = response.headers.get("content-type") === "application/json";
+  throw new Error(isJson ? (await response.json()).message : `${response.status}: ${await response.text()}`);
+}
+
+/** Returns the members that have answered. @param {Overview} overview @returns {[string, NodeStatus][]} */
+export const answered = ({ nodes }) => Object.entries(nodes).flatMap(([name, { status }]) => (status ? [[name, status]] : []));
+
+/** Returns `undefined` for a node that is not an active member. @param {Overview} overview @param {string} name */
+export const summaryOf = ({ nodes }, name) => (Object.hasOwn(nodes, name) ? nodes[name] : undefined);
+
+/** @param {Overview} overview */
+export const presentMembers = ({ cluster }) => cluster.members.filter(({ status }) => status !== "left" && status !== "removed");
+
+/** These are the limits of the alerts. @param {Disk} disk */
+export const isDiskFull = (disk) => disk.free_bytes - disk.needed_bytes < 0.1 * disk.disk_bytes;
+
+/** @param {ClockOffset} clock */
+export const isClockOff = (clock) => Math.abs(clock.offset_us) - clock.error_us > 1e6;

@@ -1,0 +1,44 @@
+// Shows a key on its replicas.
+
+import { load } from "./data.js";
+import { byId, count, element, show, span, table, timeOfDay } from "./dom.js";
+
+/** @import { KeyReport } from "./data.js" */
+
+let lookups = 0;
+
+/** Shows the key in the form, unless a later lookup has begun. @param {(partition: number | undefined) => void} mark */
+export async function lookUp(mark) {
+  const names = ["type", "bucket", "key"].map((name) => [name, byId(name).value]).filter(([, value]) => value !== "");
+  const lookup = ++lookups;
+  show("verdict", span("faint", "Asking the members …"));
+  /** @type {KeyReport | Error} */
+  const report = await load(`replicas?${new URLSearchParams(names)}`).catch((error) => error);
+  if (lookup !== lookups) return;
+  if (report instanceof Error) {
+    show("verdict", span("red", report.message));
+    ["replicas", "versions"].forEach((id) => show(id));
+    return mark(undefined);
+  }
+  showKey(report);
+  mark(report.partition);
+}
+
+/** @param {KeyReport} report */
+function showKey({ key, partition, homes_agree, verdict, replicas, versions }) {
+  const where = span("faint", ` ${key}, partition ${partition} (marked in the ring), at ${timeOfDay(Date.now())} UTC`);
+  show("verdict", element("strong", { class: homes_agree ? "green" : "red" }, verdict), where);
+  const labels = (/** @type {string[]} */ dots) => versions.flatMap(({ dot }, index) => (dots.includes(dot) ? `v${index + 1}` : [])).join(" ") || "-";
+  const clock = (/** @type {string[]} */ dots) => element("code", {}, dots.join(" ") || "-");
+  const replicaRows = replicas.map((it) => {
+    const state = span({ current: "green", empty: "" }[it.state] ?? "red", it.state);
+    const rest = it.error ? [it.error] : [labels(it.versions), labels(it.lacks), it.hints.join(" ") || "-", clock(it.vector_clock)];
+    return [it.node, it.is_home ? "home" : "other", state, ...rest];
+  });
+  show("replicas", table(["node", "role", "state", "has", "lacks", "hints for", "~vector clock"], replicaRows));
+  const versionRows = versions.map((it, index) => {
+    const value = it.preview === null ? span("faint", it.kind) : element("code", {}, it.preview);
+    return [`v${index + 1}`, it.is_current ? "current" : "replaced", clock([it.dot]), clock(it.past), it.written_at, count(it.bytes), value];
+  });
+  show("versions", versions.length > 0 ? table(["version", "state", "dot", "~has read", "written", "#bytes", "~value"], versionRows) : "");
+}

@@ -1,0 +1,99 @@
+// Shows the members, and what each of them reports.
+
+import { answered, isClockOff, isDiskFull, presentMembers, summaryOf } from "./data.js";
+import { bar, byId, count, counted, element, note, show, size, span, table, timeOfDay } from "./dom.js";
+import { named } from "./ring.js";
+
+/** @import { Latency, Member, Overview, SlowRequest } from "./data.js" */
+/** @import { Child } from "./dom.js" */
+
+const SLOW_ROWS_MAX = 12;
+
+/** @param {Overview} overview */
+export function showTables(overview) {
+  const rows = presentMembers(overview).map((member) => memberRow(overview, member));
+  show("members", table(["node", "status", `seen by ${overview.cluster.node}`, "zone", "#owns", "#keys", "#memory", "#clock ahead"], rows));
+  showLatencies(overview);
+  showDisks(overview);
+  showTransfers(overview);
+  showHints(overview);
+  showSlowRequests(overview);
+}
+
+/** @param {Overview} overview @param {Member} member @returns {Child[]} */
+function memberRow(overview, { name, status, seen, zone, owns, owns_next }) {
+  const summary = summaryOf(overview, name);
+  const colour = { self: "green", alive: "green", suspected: "red", down: "red" }[seen] ?? "";
+  const row = [named(overview, name), status, span(colour, seen), zone || "-", owns === owns_next ? `${owns}` : `${owns} → ${owns_next}`];
+  if (summary?.error) return [...row, element("div", { class: "red number" }, "no answer")];
+  const [keys, memory] = [summary?.status?.disk?.keys, summary?.status?.memory];
+  const clock = summaryOf(overview, overview.cluster.node)?.status?.peers.find((peer) => peer.name === name)?.clock;
+  const offset = clock ? span(isClockOff(clock) ? "red" : "", `${count(Math.round(clock.offset_us / 1e3) || 0)} ± ${Math.ceil(clock.error_us / 1e3)} ms`) : "-";
+  return [...row, typeof keys === "number" ? count(keys) : "-", memory ? size(memory.bytes) : "-", offset];
+}
+
+/** @param {Overview} overview */
+function showLatencies(overview) {
+  const cells = (/** @type {Latency} */ it) => [count(it.count), ...[it.us_median, it.us_99].map((us) => (it.count ? (us / 1e3).toFixed(1) : "-"))];
+  const rows = Object.entries(overview.nodes).map(([name, { latencies }]) =>
+    latencies ? [name, ...cells(latencies.get), ...cells(latencies.put)] : [name, span("red", "no answer")],
+  );
+  show("latencies", table(["node", "#gets", "#median", "#99%", "#puts", "#median", "#99%"], rows));
+}
+
+/** @param {Overview} overview */
+function showDisks(overview) {
+  const rows = Object.entries(overview.nodes).map(([name, { status }]) => {
+    const disk = status?.disk;
+    if (!disk) return [name, span("red", "no answer")];
+    const used = 1 - disk.free_bytes / Math.max(disk.disk_bytes, 1);
+    const use = span("", bar(0, used, isDiskFull(disk) ? "red" : ""), `${Math.round(100 * used)}%`);
+    return [name, use, size(disk.free_bytes), size(disk.disk_bytes), size(disk.store_bytes)];
+  });
+  show("disks", table(["node", "used", "#free", "#size", "#store"], rows));
+}
+
+/** @param {Overview} overview */
+function showTransfers(overview) {
+  const { members, staged, ring } = overview.cluster;
+  const fetching = members.filter(({ transfers }) => transfers.all > 0).map(({ name, transfers: { all, done } }) =>
+    element("p", {}, bar(0, done / all), `${name} has fetched ${done} of ${counted(all, "partition")}.`),
+  );
+  const sentences = [
+    ...(ring.phase === "settled" ? [] : [`The ring is changing: ${ring.phase}.`]),
+    ...answered(overview).filter(([, it]) => it.handoff_open > 0).map(([name, it]) => `${name} checks ${counted(it.handoff_open, "partition")} for handoff.`),
+    ...answered(overview).filter(([, it]) => it.recovering > 0).map(([name, it]) => `${name} recovers ${counted(it.recovering, "partition")}.`),
+    ...staged.map(({ node, change }) => `Staged, but not committed: ${change} ${node}.`),
+  ];
+  const parts = [...fetching, ...sentences.map((sentence) => element("p", {}, sentence))];
+  show("transfers", ...(parts.length > 0 ? parts : [none(overview)]));
+}
+
+/** @param {Overview} overview */
+function showHints(overview) {
+  const rows = answered(overview).flatMap(([name, { hints }]) => hints.map(({ home, keys, bytes }) => [home, name, count(keys), size(bytes)]));
+  show("hints", rows.length > 0 ? table(["for", "kept by", "#keys", "#size"], rows) : none(overview));
+}
+
+/** @param {Overview} overview */
+function showSlowRequests(overview) {
+  const reports = answered(overview).map(([name, status]) => ({ name, ...status.slow_requests }));
+  const limits = [...new Set(reports.map(({ limit_ms }) => (limit_ms > 0 ? `from ${count(limit_ms)} ms on` : "not recorded")))];
+  byId("slow-limit").textContent = `${limits.join(", or ")}; ${count(reports.reduce((sum, { total }) => sum + total, 0))} since the nodes started`;
+  const latest = reports.flatMap(({ name, latest }) => latest.map((request) => ({ name, ...request })));
+  latest.sort((a, b) => b.ended_at_ms - a.ended_at_ms);
+  const rows = latest.slice(0, SLOW_ROWS_MAX).map((it) => [timeOfDay(it.ended_at_ms), it.name, it.operation, it.key, it.outcome, count(it.took_ms), waitsOf(it)]);
+  show("slow", rows.length > 0 ? table(["UTC", "node", "request", "~key", "outcome", "#ms", "waited for"], rows) : none(overview));
+}
+
+/** The log also has the waits that are too short to matter. @param {SlowRequest} request */
+function waitsOf({ waits, took_ms }) {
+  const lines = waits.filter((wait) => wait.took_ms >= took_ms / 20).map((wait) => {
+    const picture = bar(wait.after_ms / took_ms, wait.took_ms / took_ms, wait.is_answered ? "" : "red");
+    return element("div", { class: "wait" }, picture, `${wait.what}: ${count(wait.took_ms)} ms${wait.is_answered ? "" : ", no answer"}`);
+  });
+  return element("div", {}, ...lines);
+}
+
+/** @param {Overview} overview */
+const none = ({ nodes }) => note(Object.values(nodes).some(({ error }) => error) ? "None on the members that answer." : "None.");
