@@ -26,10 +26,16 @@ export function cartwheel(...args) {
   return stdout;
 }
 
+/** Starts a process that runs until `close`. @param {"inherit" | "ignore"} log @param {...string} args */
+export function start(log, ...args) {
+  const server = spawn(BINARY, args, { cwd: work, stdio: ["ignore", "pipe", log] });
+  servers.push(server);
+  return server;
+}
+
 /** Starts a server, and returns the first address in its output that matches. @param {RegExp} address @param {...string} args */
 export async function serve(address, ...args) {
-  const server = spawn(BINARY, args, { cwd: work, stdio: ["ignore", "pipe", "inherit"] });
-  servers.push(server);
+  const server = start("inherit", ...args);
   for await (const line of createInterface(server.stdout)) {
     const found = address.exec(line);
     if (found) return server.stdout.resume(), found[0];
@@ -73,7 +79,7 @@ export async function waitFor(page, selector, words) {
 
 export async function close() {
   await browser.close();
-  const running = servers.filter((server) => server.exitCode === null);
+  const running = servers.filter((server) => server.exitCode === null && server.signalCode === null);
   await Promise.all(running.map((server) => new Promise((ended) => server.once("exit", ended).kill())));
   rmSync(work, { recursive: true, force: true });
 }

@@ -70,3 +70,33 @@ groups:
         expr: increase(cartwheel_last_write_wins_buckets_total[1h]) > 0
         labels: { severity: info }
         annotations: { summary: "a bucket lets clocks decide: acknowledged writes are lost there" }
+      - alert: CartwheelKeysDrop
+        expr: cartwheel_keys < 0.5 * (max_over_time(cartwheel_keys[1h]) > 1000)
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} has less than half of the keys that it had within the last hour" }
+      - alert: CartwheelMemoryFills
+        expr: cartwheel_memory_bytes > 0.9 * cartwheel_memory_limit_bytes
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.instance }} uses more than nine tenths of the memory that it can get" }
+      - alert: CartwheelClocksDisagree
+        expr: abs(cartwheel_clock_offset_seconds) - cartwheel_clock_offset_error_seconds > 1
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: "the clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by more than a second" }
+      - alert: CartwheelCertificateExpires
+        expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} has less than 30 days left" }
+      - alert: CartwheelCertificateExpiresNow
+        expr: cartwheel_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels: { severity: critical }
+        annotations: { summary: "{{ $labels.subject }} in {{ $labels.file }} on {{ $labels.instance }} has less than 3 days left" }
+      - alert: CartwheelRequestsSlow
+        expr: >
+          sum by (instance) (rate(cartwheel_slow_requests_total[5m]))
+          / sum by (instance) (rate(cartwheel_requests_total[5m])) > 0.05
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: "more than one request in twenty is slow at {{ $labels.instance }}" }

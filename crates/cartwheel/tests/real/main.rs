@@ -23,6 +23,7 @@ mod listings;
 mod log;
 mod membership;
 mod monitoring;
+mod object;
 mod old_copy;
 mod one_down;
 mod operators;

@@ -1,0 +1,168 @@
+# Tests for `promtool test rules`. Each alert fires for the node `bad`, and not for `good`, which stays just within its limit.
+rule_files: [../../deploy/prometheus/alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_serves{instance="bad"}', values: 0x5 }
+      - { series: 'cartwheel_serves{instance="good"}', values: 1x5 }
+      - { series: 'up{job="cartwheel",instance="gone"}', values: 0x5 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelNodeNotServing",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }, { labels: '{instance="gone"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_requests_total{instance="bad",outcome="ok"}', values: 0+100x15 }
+      - { series: 'cartwheel_requests_total{instance="good",outcome="ok"}', values: 0+100x15 }
+      - { series: 'cartwheel_requests_total{instance="bad",outcome="timeout"}', values: 0+5x15 }
+      - { series: 'cartwheel_requests_total{instance="good",outcome="timeout"}', values: 0+0.5x15 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelRequestsFail",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_storage_failures_total{instance="bad"}', values: 0+1x5 }
+      - { series: 'cartwheel_storage_failures_total{instance="good"}', values: 3x5 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelStoreRefuses",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_records_damaged_total{instance="bad"}', values: 0 0 1 }
+      - { series: 'cartwheel_records_damaged_total{instance="good"}', values: 0x2 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelRecordsDamaged",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_files_damaged_total{instance="bad"}', values: 1x2 }
+      - { series: 'cartwheel_files_damaged_total{instance="good"}', values: 0x2 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelFilesDamaged",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_disk_bytes{instance="bad"}', values: 1000x15 }
+      - { series: 'cartwheel_disk_bytes{instance="good"}', values: 1000x15 }
+      - { series: 'cartwheel_disk_needed_bytes{instance="bad"}', values: 50x15 }
+      - { series: 'cartwheel_disk_needed_bytes{instance="good"}', values: 50x15 }
+      - { series: 'cartwheel_disk_free_bytes{instance="bad"}', values: 140x15 }
+      - { series: 'cartwheel_disk_free_bytes{instance="good"}', values: 160x15 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelDiskFills",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_store_bytes{instance="bad"}', values: 0+3x120 }
+      - { series: 'cartwheel_store_bytes{instance="good"}', values: 0+2x120 }
+      - { series: 'cartwheel_disk_needed_bytes{instance="bad"}', values: 50x120 }
+      - { series: 'cartwheel_disk_needed_bytes{instance="good"}', values: 50x120 }
+      - { series: 'cartwheel_disk_free_bytes{instance="bad"}', values: 10000x120 }
+      - { series: 'cartwheel_disk_free_bytes{instance="good"}', values: 10000x120 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelStoreOutgrowsDisk",alertstate="firing"})
+        eval_time: 2h
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_store_unmerged_flushes{instance="bad"}', values: 21x15 }
+      - { series: 'cartwheel_store_unmerged_flushes{instance="good"}', values: 20x15 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelMergesLag",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_hints{home="bad"}', values: 1+1x40 }
+      - { series: 'cartwheel_hints{home="good"}', values: 9x40 }
+    promql_expr_test:
+      - expr: count by (home) (ALERTS{alertname="CartwheelHintsGrow",alertstate="firing"})
+        eval_time: 40m
+        exp_samples: [{ labels: '{home="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_peers_down{instance="bad"}', values: 0 1x14 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelMemberDown",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{ labels: "{}", value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_siblings_bucket{instance="bad",le="10.0"}', values: 0+90x20 }
+      - { series: 'cartwheel_siblings_bucket{instance="good",le="10.0"}', values: 0+100x20 }
+      - { series: 'cartwheel_siblings_bucket{instance="bad",le="25.0"}', values: 0+100x20 }
+      - { series: 'cartwheel_siblings_bucket{instance="good",le="25.0"}', values: 0+100x20 }
+      - { series: 'cartwheel_siblings_bucket{instance="bad",le="+Inf"}', values: 0+100x20 }
+      - { series: 'cartwheel_siblings_bucket{instance="good",le="+Inf"}', values: 0+100x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelSiblingsGrow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_last_write_wins_buckets_total{instance="bad"}', values: 0 0 1 }
+      - { series: 'cartwheel_last_write_wins_buckets_total{instance="good"}', values: 1x2 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelLastWriteWins",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_keys{instance="bad"}', values: 5000 2000x9 }
+      - { series: 'cartwheel_keys{instance="good"}', values: 5000 3000x9 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelKeysDrop",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_memory_limit_bytes{instance="bad"}', values: 100x10 }
+      - { series: 'cartwheel_memory_limit_bytes{instance="good"}', values: 100x10 }
+      - { series: 'cartwheel_memory_bytes{instance="bad"}', values: 91x10 }
+      - { series: 'cartwheel_memory_bytes{instance="good"}', values: 89x10 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelMemoryFills",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_clock_offset_seconds{instance="bad"}', values: -2x10 }
+      - { series: 'cartwheel_clock_offset_seconds{instance="good"}', values: 2x10 }
+      - { series: 'cartwheel_clock_offset_error_seconds{instance="bad"}', values: 0.001x10 }
+      - { series: 'cartwheel_clock_offset_error_seconds{instance="good"}', values: 1.5x10 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelClocksDisagree",alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{instance="bad"}', values: 2500000x1 }
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{instance="good"}', values: 2700000x1 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelCertificateExpires",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{instance="bad"}', values: 250000x1 }
+      - { series: 'cartwheel_certificate_expiry_timestamp_seconds{instance="good"}', values: 270000x1 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelCertificateExpiresNow",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
+  - interval: 1m
+    input_series:
+      - { series: 'cartwheel_requests_total{instance="bad"}', values: 0+100x20 }
+      - { series: 'cartwheel_requests_total{instance="good"}', values: 0+100x20 }
+      - { series: 'cartwheel_slow_requests_total{instance="bad"}', values: 0+6x20 }
+      - { series: 'cartwheel_slow_requests_total{instance="good"}', values: 0+4x20 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelRequestsSlow",alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]

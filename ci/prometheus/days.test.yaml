@@ -1,0 +1,12 @@
+# Tests the alerts that take days, which would be slow with an evaluation each minute.
+rule_files: [../../deploy/prometheus/alerts.yaml]
+evaluation_interval: 6h
+tests:
+  - interval: 6h
+    input_series:
+      - { series: 'cartwheel_scrub_end_timestamp_seconds{instance="bad"}', values: 0x44 }
+      - { series: 'cartwheel_scrub_end_timestamp_seconds{instance="good"}', values: 0+21600x44 }
+    promql_expr_test:
+      - expr: count by (instance) (ALERTS{alertname="CartwheelScrubOverdue",alertstate="firing"})
+        eval_time: 11d
+        exp_samples: [{ labels: '{instance="bad"}', value: 1 }]
