@@ -16,6 +16,8 @@ page.on("console", (message) => message.text().includes("Content Security Policy
 await page.reload();
 
 const focused = () => page.evaluate(() => document.activeElement.id);
+// The badge also depends on the disk of the machine.
+const allAnswer = () => page.waitForFunction(() => document.querySelectorAll("#ring g:not(.silent)").length === 3, { timeout: 120_000 });
 const ground = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
 
 async function checkLayouts(name) {
@@ -32,7 +34,7 @@ async function checkLayouts(name) {
 }
 
 test("the keyboard reaches every control, and an update keeps the focus", async () => {
-  await waitFor(page, "#badge", "all members answer");
+  await allAnswer();
   await press(page, "Tab", "Enter");
   assert.equal(await page.$eval("#pause", (it) => it.ariaPressed), "true");
   await press(page, "Enter", "Tab", "Enter");
@@ -47,7 +49,9 @@ test("the keyboard reaches every control, and an update keeps the focus", async 
 
 test("the key and the value of a user stay text", async () => {
   assert.equal(await put(MARKUP, MARKUP, "?w=all"), 204);
-  await page.keyboard.type(`carts\t${MARKUP}\n`);
+  await page.keyboard.type("carts");
+  await press(page, "Tab");
+  await page.keyboard.type(`${MARKUP}\n`);
   assert.ok((await waitFor(page, "#verdict", "All homes agree.")).includes(`carts/${MARKUP}`));
   assert.ok((await textOf(page, "#versions")).includes(MARKUP));
   assert.equal(await page.$$eval("img", (all) => all.length), 0);
@@ -69,7 +73,7 @@ test("a node that hangs and is killed has hints, slow requests and no answer", a
 
 test("the node returns, and gets its hints", async () => {
   restart("n3");
-  await waitFor(page, "#badge", "all members answer");
+  await allAnswer();
   await waitFor(page, "#hints", "None.");
   await press(page, "Enter");
   await waitFor(page, "#verdict", "All homes agree.");

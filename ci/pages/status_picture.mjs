@@ -5,7 +5,7 @@ import { get, put, startCluster } from "./cluster.mjs";
 
 try {
   const { address, pids } = await startCluster(5);
-  const { page } = await open(address, { height: 960 });
+  const { page } = await open(address, { height: 880 });
   await waitFor(page, "#members", "±");
   for (let cart = 0; cart < 300; cart++) await put(`cart-${cart}`, "milk").then(() => get(`cart-${cart}`));
   await put("alice", "milk, bread");

@@ -52,8 +52,10 @@ fn text(report: &ObjectReport) -> String {
     for replica in &report.replicas {
         let ReplicaReport { node, versions, lacks, hints, vector_clock, .. } = replica;
         let role = if replica.is_home { "home" } else { "other" };
-        let (has, lacks) = (labels(report, versions), labels(report, lacks));
-        replicas.row(&[node, &role, &state(replica.state), &has, &lacks, &list(hints), &list(vector_clock)]);
+        let cells = [labels(report, versions), labels(report, lacks), list(hints), list(vector_clock)];
+        let [has, lacks, hints, clock] =
+            cells.map(|cell| if replica.error.is_some() { "?".to_owned() } else { cell });
+        replicas.row(&[node, &role, &state(replica.state), &has, &lacks, &hints, &clock]);
     }
     let mut versions = Table::new(["version", "state", "dot", "has read", "written", "bytes", "value"]);
     for (number, version) in (1..).zip(&report.versions) {
@@ -74,7 +76,7 @@ fn labels(report: &ObjectReport, dots: &[String]) -> String {
 }
 
 fn list(items: &[String]) -> String {
-    if items.is_empty() { "-".to_owned() } else { items.join(" ") }
+    if items.is_empty() { "none".to_owned() } else { items.join(" ") }
 }
 
 fn state(state: ReplicaState) -> &'static str {

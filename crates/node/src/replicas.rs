@@ -13,6 +13,7 @@ use cartwheel_core::version::{Dot, Policy, Siblings, Value, Version, VersionVect
 use cartwheel_riak::content::Content;
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::client_api::ClientApi;
 use crate::cluster::AdminError;
@@ -68,7 +69,7 @@ pub enum ReplicaState {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionReport {
-    /// A dot has the form `NODE.STORE.BOOT.ACTOR:COUNTER`.
+    /// A dot has the form `NODE.ACTOR:COUNTER`.
     pub dot: String,
     /// This is false if another version replaces this one when the replicas merge.
     pub is_current: bool,
@@ -245,10 +246,10 @@ fn has(state: &Siblings, dot: Dot) -> bool {
     state.versions().iter().any(|version| version.dot == dot)
 }
 
-/// A few digits of the store tell apart the counts of a node that has lost its disk.
+/// A short hash stands for the three long numbers of the actor. Only people read it.
 fn dot_text(Dot { actor, counter }: Dot, names: &Directory) -> String {
-    let (node, store) = (names.name(actor.node), actor.store.0 >> 48);
-    format!("{node}.{store:04x}.{}.{}:{counter}", actor.boot, actor.sequence)
+    let hash = xxh3_64([actor.store.0, actor.boot, actor.sequence].map(u64::to_le_bytes).as_flattened());
+    format!("{}.{:08x}:{counter}", names.name(actor.node), hash >> 32)
 }
 
 fn clock_text(clock: &VersionVector, names: &Directory) -> Vec<String> {

@@ -41,9 +41,15 @@ fn cluster_without_repairs() -> Cluster {
 fn a_replica_that_is_behind_is_named_and_stays_behind() {
     let mut cluster = cluster_without_repairs();
     assert_eq!(of_replicas(&cluster.nodes[0], "state"), json!(["empty", "empty", "empty"]));
-    assert_eq!(put(cluster.http(0), &format!("{PATH}?w=all"), None, "milk\x1b").expect("answered").status, 204);
+    assert_eq!(
+        put(cluster.http(0), &format!("{PATH}?w=all"), None, "milk\x1b").expect("answered").status,
+        204
+    );
     let (status, text) = object(&cluster.nodes[1], &["carts", "alice"]);
-    assert!(status == Some(0) && text.contains(r#""milk\u{1b}""#) && text.contains("All homes agree."), "{text}");
+    assert!(
+        status == Some(0) && text.contains(r#""milk\u{1b}""#) && text.contains("All homes agree."),
+        "{text}"
+    );
 
     let read = get(cluster.http(0), PATH).expect("answered");
     assert!(cluster.nodes[2].terminate().success());
