@@ -44,14 +44,13 @@ impl Settings {
     }
 
     /// Returns these settings with the generation that the data directory names. If that cannot be read, its opening says why.
-    pub(crate) fn of_data(&self) -> Self {
-        let mut settings = self.clone();
+    pub(crate) fn of_data(mut self) -> Self {
         if let Ok(Some(owner)) = Store::owner(&self.file.data)
             && base_name(&owner.node) == base_name(&self.file.node)
         {
-            settings.rename(&owner.node);
+            self.rename(&owner.node);
         }
-        settings
+        self
     }
 }
 

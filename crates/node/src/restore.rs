@@ -64,7 +64,7 @@ pub fn read_back(
         format!("{} has no data of a cluster; let the node run for some seconds, and stop it", data.display())
     };
     Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
-    let mut store = open_store(&settings.of_data()).map_err(|error| match error {
+    let mut store = open_store(&settings.clone().of_data()).map_err(|error| match error {
         OpenError::InUse { .. } => format!("{error}; stop the node first"),
         error => error.to_string(),
     })?;

@@ -292,7 +292,7 @@ async fn listen_if_set(
 /// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
 /// is unchanged.
 pub fn salvage(settings: &Settings) -> Result<String, StartError> {
-    let settings = &settings.of_data();
+    let settings = &settings.clone().of_data();
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
     let SalvageReport { records, gaps, kept_as } = Store::salvage(&settings.file.data, &identity)?;
     let kept_as = kept_as.display();
