@@ -69,6 +69,7 @@ ci-full:
     CARTWHEEL_DAMAGE_TRIALS=0..100 cargo test --workspace --locked --test real damage_trials
     CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
     ci/wasm.sh
+    ci/prometheus.sh
     cargo run --release --locked -- paper all
     ci/scripts.sh ray
 

@@ -121,6 +121,7 @@ fn version_json(version: &Version) -> Value {
         "content_encoding": header(headers, "content-encoding"),
         "vtag": vtag_of(version),
         "last_modified": header(headers, "last-modified"),
+        "expires": header(headers, "x-cartwheel-expires"),
         "meta": with_prefix("x-riak-meta-"),
         "indexes": with_prefix("x-riak-index-"),
     })

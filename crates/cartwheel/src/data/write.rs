@@ -38,6 +38,9 @@ pub struct PutArgs {
     /// A field of metadata. This can be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
     meta: Vec<(String, String)>,
+    /// Let the value expire after this many seconds; 0 stands for ever. The default is that of the bucket.
+    #[arg(long, value_name = "SECONDS")]
+    ttl: Option<u32>,
     /// Do not read the key first. If it has a value, and its bucket keeps siblings, both stay.
     #[arg(long, conflicts_with = "vclock")]
     blind: bool,
@@ -115,7 +118,11 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     let mut headers = vec![("content-type", args.content_type.as_deref().unwrap_or(default_type))];
     headers.extend(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
     headers.extend(custom.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-    let (path, bytes) = (target.path("keys") + &query("w", w.as_deref()), value.len());
+    let mut path = target.path("keys") + &query("w", w.as_deref());
+    if let Some(ttl) = args.ttl {
+        path += &format!("{}ttl={ttl}", if w.is_some() { '&' } else { '?' });
+    }
+    let bytes = value.len();
     let response = client.send_with(Method::PUT, &path, &headers, value).await?;
     if !response.status().is_success() {
         return Err(with_doubt(client.failure_of_riak(&response), &response));

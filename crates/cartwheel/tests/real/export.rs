@@ -145,6 +145,19 @@ fn an_exported_cluster_is_imported_into_another_and_equal() {
 }
 
 #[test]
+fn an_imported_value_keeps_its_time_to_live() {
+    let (source, target) = (Cluster::of_three(), Cluster::of_three());
+    let file = path_in(&source, "sessions.jsonl");
+    run(&source.nodes[0], &["put", "sessions", "alice", "here", "--ttl", "3600", "-w", "all"], 0);
+    run(&source.nodes[0], &["export", &file], 0);
+    run(&target.nodes[0], &["import", &file], 0);
+    let [exported, imported] = [source, target]
+        .map(|it| run_json(&it.nodes[0], &["get", "sessions", "alice"], 0)["values"][0]["expires"].take());
+    assert!(exported.is_string());
+    assert_eq!(imported, exported);
+}
+
+#[test]
 fn an_import_names_a_bad_line_and_can_be_repeated() {
     let (source, target) = (Cluster::of_three(), Cluster::of_three());
     let (file, node) = (path_in(&source, "export"), &target.nodes[0]);
