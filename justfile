@@ -99,4 +99,4 @@ fuzz-bytes target="message" seconds="60":
 
 # Run the public Riak clients and their test suites against three nodes. `just riak-clients counters` runs only tests with that name.
 riak-clients *feature:
-    clients/run.sh {{feature}}
+    conformance/run.sh {{feature}}

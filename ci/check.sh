@@ -26,13 +26,8 @@ fi
 # The core must not use clocks, I/O, threads or randomness of the operating system.
 ci/core-is-pure.sh
 
-if command -v cargo-deny >/dev/null; then
-  # The dependency graph contains crates for other platforms, which the builds on this machine have not downloaded.
-  cargo fetch --quiet --locked
-  cargo deny --offline check bans licenses sources
-  for workspace in bench madsim; do
-    (cd "$workspace" && cargo fetch --quiet --locked && cargo deny --offline check bans licenses sources)
-  done
-else
-  echo "SKIPPED: cargo-deny is not installed (cargo install cargo-deny --locked); licences and bans were not checked"
-fi
+command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked"; exit 1; }
+# The dependency graph contains crates for other platforms, which the builds on this machine have not downloaded.
+for workspace in . bench madsim; do
+  (cd "$workspace" && cargo fetch --quiet --locked && cargo deny --offline check bans licenses sources)
+done

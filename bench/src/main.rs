@@ -168,7 +168,7 @@ fn main() {
             worlds_per_cpu_second: benchmark.rate(|_| 1.0),
         })
         .collect();
-    let results = Results::new(rounds, speeds(&long), fresh);
+    let results = Results { rounds, speed: speeds(&long), fresh };
     if arguments.json {
         println!("{}", serde_json::to_string_pretty(&results).expect("numbers and words are JSON"));
     } else {

@@ -24,13 +24,7 @@ impl fmt::Display for Results {
         )?;
         write_columns(f, &SPEED, self.speed.iter().map(speed_cells))?;
         writeln!(f, "\nNew worlds of 1,000 operations each, per CPU second.\n")?;
-        write_columns(f, &FRESH, self.fresh.iter().map(fresh_cells))?;
-        writeln!(f)?;
-        for goal in &self.goals {
-            let met = if goal.met { "met" } else { "not met" };
-            writeln!(f, "goal: {}: {} — {met}", goal.goal, goal.found)?;
-        }
-        Ok(())
+        write_columns(f, &FRESH, self.fresh.iter().map(fresh_cells))
     }
 }
 

@@ -5,6 +5,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+import duckdb
 import pandas as pd
 import polars as pl
 import pytest
@@ -48,6 +49,19 @@ def test_ctrl_c_keeps_the_rows_of_a_sweep(monkeypatch):
     with pytest.raises(KeyboardInterrupt) as caught:
         cartwheel.sweep(SMALL, seeds=10**9)
     assert [row["seed"] for row in caught.value.rows] == [0]
+
+
+def test_polars_and_duckdb_read_the_tables(tmp_path):
+    files = [tmp_path / "all.parquet", tmp_path / "all.csv"]
+    for file in files:
+        command("sweep", "tie-by-arrival", "--vary", "r=1,2,3", "--seeds", 2, "-o", file)
+    table, text = pl.read_parquet(files[0]), pl.read_csv(files[1])
+    assert [table.schema[name] for name in ["r", "availability", "trace_digest"]] == [pl.Int64, pl.Float64, pl.String]
+    assert table.select("run", "availability").rows() == text.select("run", "availability").rows()
+    assert (table.height, table["r"].sum()) == (6, 12)
+    for file in files:
+        rows = duckdb.sql(f"select r, availability from '{file}'").fetchall()
+        assert rows == table.select("r", "availability").rows()
 
 
 def test_a_table_that_pandas_has_saved_is_merged(tmp_path):

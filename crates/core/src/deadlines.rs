@@ -91,7 +91,7 @@ impl Deadlines {
 mod tests {
     use super::*;
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn the_deadlines_behave_like_one_ordered_set(steps: Vec<(u8, u8, u8)>) -> bool {
             let (mut deadlines, mut model) = (Deadlines::default(), BTreeSet::new());
             for (choice, at, op) in steps {

@@ -140,7 +140,7 @@ mod tests {
         Key { token: Token(7), ..Key::typed(bucket_type, bucket, key) }
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn a_key_returns_its_names_and_is_hashed_like_them(names: Names) -> bool {
             let key = key(&names);
             (key.bucket_type(), key.bucket(), key.key()) == (&names.0, &names.1, &names.2)

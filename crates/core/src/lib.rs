@@ -1,5 +1,35 @@
 //! Implements the protocol core of Cartwheel: an always-writable, leaderless key-value store modelled on Amazon's
-//! Dynamo (SOSP 2007). The core is a single state machine without I/O.
+//! Dynamo (SOSP 2007). The core is a single *sans-IO* state machine: it does no I/O itself.
+//!
+//! ```
+//! use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
+//! use cartwheel_core::storage::StorageOp;
+//! use cartwheel_core::{Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output};
+//! use cartwheel_core::{ReadOptions, ring::Ring, time::Now};
+//!
+//! // The only node of a cluster starts on an empty disk.
+//! let (id, now, mut out) = (NodeId::from_name("n1"), Now::default(), Outbox::new());
+//! let config = Config::new(id, Ring::new(&[id], 8, 3).expect("a valid ring"));
+//! let store = StoreId(1);
+//! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
+//! let mut node = Node::new(config, boot, now, &mut out);
+//!
+//! // A client's get goes in, and a request for the disk comes out. The driver would execute it.
+//! let (key, op) = (Key::new(b"carts", b"alice"), ClientOp::Get(ReadOptions::default()));
+//! let get = ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None };
+//! node.handle(now, Input::Client(get), &mut out);
+//! assert!(out.drain().any(|it| matches!(it, Output::Storage(it) if matches!(it.op, StorageOp::Read { .. }))));
+//! ```
+//!
+//! # The paper's techniques
+//!
+//! | technique | where |
+//! |---|---|
+//! | consistent hashing | [`ring`] |
+//! | vector clocks, reconciled by readers | [`version`] |
+//! | sloppy quorums and hinted handoff | `coordinator/quorum.rs`, `coordinator/put/slots.rs`, `replica/hint_delivery.rs` |
+//! | anti-entropy with Merkle trees | [`anti_entropy`] |
+//! | gossip and failure detection | [`membership`] |
 //!
 //! # The contract
 //!

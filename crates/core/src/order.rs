@@ -16,7 +16,7 @@ mod tests {
     use crate::coverage::Entry;
     use crate::membership::{Contact, Share};
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn entries_contacts_and_shares_are_ordered_by_their_fields(a: (u8, u8), b: (u8, u8)) -> bool {
             let text = |number: u8| String::from(["", "a", "ab", "b"][usize::from(number % 4)]);
             let entry = |(term, key)| Entry { term: text(term).into(), key: text(key).into() };

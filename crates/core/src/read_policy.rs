@@ -181,7 +181,7 @@ mod tests {
         plan
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn every_home_is_asked_once_in_time_whatever_the_policy_says(means_ms: Vec<u8>, random: u32) -> bool {
             let homes: Vec<Home> =
                 (1..=6).zip(means_ms).map(|(node, ms)| home(node, ms.into(), ms.is_multiple_of(5))).collect();

@@ -1,4 +1,4 @@
-//! Defines the ring: the token space, its partitions, and the nodes that own them.
+//! Defines the ring of consistent hashing: the token space, its partitions, and the nodes that own them.
 //!
 //! This is strategy 3 of the Dynamo paper (sections 4.2, 4.3 and 6.2): Q equal partitions, whose number is fixed when
 //! the cluster is created. In the paper, the homes of a key follow from the order of the partitions' owners. Here, the
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn the_borrowed_homes_are_those_of_the_placement(before: u8, after: u8, n: u8) -> bool {
             let ring = |count: u8| Ring::new(&(0..=u64::from(count % 7)).map(NodeId).collect::<Vec<_>>(), 8, 3).unwrap();
             let copying = ring(before).moving_to(ring(after).homes().to_vec());

@@ -1,6 +1,7 @@
 //! Defines the versions of one key, and the functions that decide which versions survive.
 //!
-//! Each version has a [`Dot`] and a causal past. Together they are a dotted version vector. A version is dropped only
+//! Each version has a [`Dot`] and a causal past. The past is the paper's vector clock, and with the dot it is a dotted
+//! version vector. A version is dropped only
 //! because the past of another version *contains its dot*, and a past contains only what the writer's [`Context`]
 //! contained. Clocks decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets lose
 //! writes.

@@ -29,7 +29,6 @@ use compare::ReplacedValues;
 use exchange::{Exchange, ResponsePart};
 use in_memory_node::InMemoryNode;
 use prost::Message;
-use quickcheck::quickcheck;
 
 const DEFAULTS: Defaults = Defaults { n: 3 };
 
@@ -185,7 +184,7 @@ fn object_requests_match_the_recording() {
     assert!(compared > 30, "{compared} exchanges");
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn decoded_requests_are_unchanged_after_encoding(code: u8, body: Vec<u8>) -> bool {
         let Ok(request) = Request::read(Frame { code, body: body.into() }) else { return true };
         let mut bytes = BytesMut::new();

@@ -1,5 +1,20 @@
-//! Simulates clusters deterministically: years of operation take minutes, and are bit for bit the same on every
-//! machine.
+//! Simulates clusters deterministically: a scenario and a seed give the same run, bit for bit, on every machine.
+//!
+//! ```
+//! let text = r#"
+//!     name = "crash"
+//!     duration = "2s"
+//!     settle = "30s"
+//!     cluster = { nodes = 3 }
+//!     workload.cart = { clients = 3, carts = 2, think = { fixed = { value = "50ms" } } }
+//!     fault = [{ crash = { at = "500ms", lasts = "1s", node = 1 } }]
+//! "#;
+//! let scenario = cartwheel_sim::Scenario::parse("crash.toml", text)?;
+//! let report = cartwheel_sim::run(&scenario, 42);
+//! assert!(report.acked_writes > 0 && report.lost_writes == 0);
+//! assert_eq!(report.trace_digest, cartwheel_sim::run(&scenario, 42).trace_digest);
+//! # Ok::<(), cartwheel_sim::ScenarioError>(())
+//! ```
 //!
 //! [`run`] takes a [`Scenario`] and a seed, and returns a [`Report`]. The crate has three parts:
 //!

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
     use crate::limits::KEY_BYTES_MAX;
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn entries_are_decoded_unchanged_and_sorted_by_their_parts(a: [Vec<u8>; 5], b: [Vec<u8>; 5]) -> bool {
             // Use only a few distinct bytes, so that common prefixes, zeros and escapes are likely.
             let few = |parts: [Vec<u8>; 5]| {

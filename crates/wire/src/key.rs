@@ -101,7 +101,7 @@ mod tests {
             let (a, b) = (few(a), few(b));
             parts(&a).cmp(&parts(&b)) == a.cmp(&b)
         }
-        quickcheck::quickcheck(holds as fn([Vec<u8>; 3], [Vec<u8>; 3]) -> bool);
+        cartwheel_laws::checker().quickcheck(holds as fn([Vec<u8>; 3], [Vec<u8>; 3]) -> bool);
         for (a, b) in [("", "\0"), ("\0", "\0\0"), ("a", "a\0"), ("a\0", "a\u{1}"), ("\0", "\u{1}")] {
             let one = |part: &str| parts(&[part.as_bytes().to_vec()]);
             assert!(one(a) < one(b), "{a:?} {b:?}");

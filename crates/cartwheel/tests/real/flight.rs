@@ -110,7 +110,7 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     assert!(page.contains("Flight of n1 n2 n3") && events_of(&page).contains("secret butter"));
 }
 
-fn events_of(page: &str) -> String {
+pub fn events_of(page: &str) -> String {
     let (_, tag) = page.split_once("id=\"events\"").expect("events");
     let packed = tag.split(['>', '<']).nth(1).expect("their text");
     let packed = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, packed.trim()).expect("base64");

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::cluster::{Node, cartwheel, wait_until_ok};
+use crate::flight::events_of;
 use crate::http::get;
 
 /// Configures n1, one of two members. In the data, the other member has an address where nothing listens.
@@ -90,7 +91,7 @@ fn show_recording(format: &str, inputs: u64) {
     assert_eq!(flight["boots"][0]["inputs_read"], inputs, "{flight}");
     let [page, trace] = [page, trace].map(|path| std::fs::read_to_string(path).expect("written"));
     for key in ["siblings", "indexed", "deleted", "owed"] {
-        assert!(page.contains(&format!("\"carts/{key}\"")), "{key}");
+        assert!(events_of(&page).contains(&format!("\"carts/{key}\"")), "{key}");
         let is_put =
             |line: &str| line.contains("\"says\":\"put\"") && line.contains(&format!("\"carts/{key}\""));
         assert!(trace.lines().any(is_put), "{key}: {trace}");

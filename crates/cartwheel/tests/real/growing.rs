@@ -61,7 +61,6 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
     wait_until_ok("each key has three copies", || check_placement(&cluster, KEYS + 4));
     assert!(refusal(&cluster.nodes[0], &["raise-n", "2"]).contains('3'));
     cluster.nodes[0].kill();
-    assert!(workload.assert_no_write_lost(&Vec::from_iter(&cluster.nodes[1..])) >= 90);
     assert!(cluster.nodes[0].log().contains("would found another cluster"));
     cluster.nodes[0].configure("test", &[("n2", cluster.nodes[1].peer)]);
     cluster.nodes[0].lose_disk();
@@ -70,6 +69,7 @@ fn one_node_becomes_three_with_three_copies_and_then_five_under_load() {
         get(cluster.http(0), "/buckets/b/keys/7?r=3&pr=3").is_ok_and(|it| it.status == 200)
     });
     wait_until_ok("n1 has its copies again", || check_placement(&cluster, KEYS + 4));
+    assert!(workload.assert_no_write_lost(&Vec::from_iter(&cluster.nodes)) >= 90);
 }
 
 #[test]

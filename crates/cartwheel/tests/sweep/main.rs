@@ -1,6 +1,5 @@
 mod comparing;
 mod merging;
-mod readers;
 mod refused;
 mod table;
 

@@ -1,4 +1,4 @@
-//! Defines the hash tree of one partition. It has four levels below the root, and each inner node has 16 children, so
+//! Defines the Merkle tree of one partition. It has four levels below the root, and each inner node has 16 children, so
 //! there are 65,536 leaves.
 //!
 //! Each leaf covers an equal range of the partition's tokens. The hash of a leaf is the XOR of the hashes of its
@@ -149,7 +149,6 @@ mod tests {
     use crate::version::{Actor, Dot, Expiry, Value, Version, VersionVector};
     use alloc::collections::BTreeSet;
     use alloc::format;
-    use quickcheck::quickcheck;
 
     const PARTITIONS: u32 = 8;
 
@@ -194,7 +193,7 @@ mod tests {
         (sent, differing)
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn a_tree_depends_on_the_content_only(changes: Vec<(u8, u8)>) -> bool {
             let mut content: BTreeMap<u8, u64> = BTreeMap::new();
             let mut tree = MerkleTree::default();

@@ -48,7 +48,7 @@ pub(super) fn next_rate(rate: u32, summary: LatencySummary, limits: Limits) -> u
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::{Arbitrary, Gen, QuickCheck};
+    use quickcheck::{Arbitrary, Gen};
 
     #[derive(Clone, Copy, Debug)]
     struct Case {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     fn law<A: quickcheck::Testable>(holds: A) {
-        QuickCheck::new().tests(2_000).quickcheck(holds);
+        cartwheel_laws::checker().tests(2_000).quickcheck(holds);
     }
 
     #[test]

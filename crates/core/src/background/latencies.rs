@@ -122,7 +122,6 @@ fn largest_latency(bucket: usize) -> u64 {
 mod tests {
     use super::*;
     use alloc::vec::Vec;
-    use quickcheck::QuickCheck;
 
     const WINDOW: Duration = Duration::from_secs(12);
 
@@ -157,7 +156,7 @@ mod tests {
             let exact = if all.is_empty() { 0 } else { all[rank as usize - 1] };
             found >= exact && found <= exact + exact / 8
         }
-        QuickCheck::new().tests(500).quickcheck(law as fn(Vec<u32>, u8) -> bool);
+        cartwheel_laws::checker().tests(500).quickcheck(law as fn(Vec<u32>, u8) -> bool);
     }
 
     #[test]
@@ -174,7 +173,7 @@ mod tests {
         assert_eq!((latencies.count(), latencies.quantile(99, 100)), (0, Duration::ZERO));
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn a_quantile_is_the_end_of_the_bucket_of_its_latency(all_us: alloc::vec::Vec<u32>, part: u8) -> bool {
             let mut all_us: alloc::vec::Vec<u64> = all_us.iter().map(|us| u64::from(us >> (us % 32))).collect();
             let (mut latencies, part) = (Latencies::new(Duration::from_secs(1)), u64::from(part % 101));

@@ -30,7 +30,6 @@ impl LastStep {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::QuickCheck;
 
     use super::*;
 
@@ -45,6 +44,6 @@ mod tests {
                 pause <= took * factor && pause <= PAUSE_MAX && took + pause <= period_max.max(took);
             is_allowed && (pause == took * factor || pause == PAUSE_MAX || took + pause >= period_max)
         }
-        QuickCheck::new().tests(2_000).quickcheck(holds as fn(_, _, _) -> _);
+        cartwheel_laws::checker().tests(2_000).quickcheck(holds as fn(_, _, _) -> _);
     }
 }

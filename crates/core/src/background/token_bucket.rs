@@ -68,7 +68,6 @@ fn capacity(rate: u32) -> i64 {
 mod tests {
     use super::*;
     use alloc::vec::Vec;
-    use quickcheck::QuickCheck;
 
     /// For any sequence of requests, work starts in the order of its requests. Before any of it starts, all earlier work
     /// was earned by the rate or by the full bucket at the beginning.
@@ -89,7 +88,7 @@ mod tests {
                 is_in_order && granted <= at.0 * u64::from(rate) / 1_000_000_000 + saved
             })
         }
-        QuickCheck::new().tests(500).quickcheck(law as fn(u32, Vec<(u32, u32)>) -> bool);
+        cartwheel_laws::checker().tests(500).quickcheck(law as fn(u32, Vec<(u32, u32)>) -> bool);
     }
 
     #[test]

@@ -36,7 +36,6 @@ pub(super) fn states_to_request(nodes: &[ExpectedReply]) -> Vec<usize> {
 mod tests {
     use super::*;
     use alloc::collections::BTreeSet;
-    use quickcheck::quickcheck;
 
     /// A node of the model: its state, what the get knows about it, and whether it sends its state when it is asked.
     #[derive(Clone, Copy)]
@@ -82,7 +81,7 @@ mod tests {
         }
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn each_state_is_sent_exactly_once_if_any_of_its_nodes_sends_it(homes: Vec<(u8, bool)>) -> bool {
             let sent = states_sent(&homes);
             let distinct: BTreeSet<Digest> = sent.iter().copied().collect();

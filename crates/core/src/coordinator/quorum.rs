@@ -1,4 +1,4 @@
-//! Implements quorum arithmetic. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or
+//! Implements sloppy quorums. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or
 //! errors. A home and its fallback have one vote on a put (`put/slots.rs`).
 
 use alloc::vec::Vec;
@@ -277,13 +277,12 @@ impl SetTally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     fn needs(total: u8, homes: u8) -> Needs {
         Needs { n: 255, total, homes, sloppy: true }
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn a_tally_counts_distinct_nodes_and_distinct_homes(votes: Vec<(u8, bool)>, total: u8, homes: u8) -> bool {
             let role = |home| if home { Role::Home } else { Role::Fallback };
             let mut tally = Tally::new(needs(total, homes));

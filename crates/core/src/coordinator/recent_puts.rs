@@ -122,7 +122,7 @@ mod tests {
                 is_equal && queue.slots == model && queue.index.len() == model.iter().flatten().count()
             })
         }
-        quickcheck::quickcheck(holds as fn(Vec<(u8, u8, bool)>) -> bool);
+        cartwheel_laws::checker().quickcheck(holds as fn(Vec<(u8, u8, bool)>) -> bool);
     }
 
     #[test]

@@ -102,7 +102,6 @@ impl fmt::Debug for Hll {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     fn of(precision: u8, elements: &[u32]) -> Hll {
         let mut hll = Hll::new(precision);
@@ -110,7 +109,7 @@ mod tests {
         hll
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn reducing_the_precision_gives_the_same_result_as_starting_with_it(elements: Vec<u32>, from: u8, to: u8) -> bool {
             let from = PRECISION_MIN + from % 13;
             let to = (PRECISION_MIN + to % 13).min(from);

@@ -6,7 +6,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
-use quickcheck::{TestResult, quickcheck};
+use quickcheck::TestResult;
 
 use super::{
     DataType, Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, MapOp, MergedValue, Mutation, Op, SetOp,
@@ -170,7 +170,7 @@ fn run(kind: Kind, steps: &[Step]) -> World {
     world
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn merging_is_commutative_associative_and_idempotent(kind: u8, steps: Vec<Step>) -> bool {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let world = run(kind, &steps);

@@ -46,8 +46,6 @@ impl Cluster {
 mod tests {
     use alloc::collections::BTreeMap;
 
-    use quickcheck::quickcheck;
-
     use super::*;
     use crate::membership::{Change, Contact, Share};
     use crate::ring::{Partition, Ring};
@@ -77,7 +75,7 @@ mod tests {
         cluster.take_steps();
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn gets_ask_the_new_homes_only_after_they_have_fetched(n: u8, joins: u8) -> bool {
             let (n, joins) = (n % 4 + 1, joins % 4 + 1);
             let mut cluster = growing(n, joins);

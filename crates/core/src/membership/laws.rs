@@ -4,7 +4,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::cluster::Cluster;
 use super::member::{Contact, MemberStatus, Progress, Share};
@@ -175,7 +175,7 @@ fn merged(a: &Cluster, b: &Cluster) -> Cluster {
     merged
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn the_order_of_a_merge_does_not_matter(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);
         merged(&world.0[0], &world.0[1]) == merged(&world.0[1], &world.0[0])

@@ -192,7 +192,6 @@ mod tests {
     use super::*;
     use crate::id::StoreId;
     use crate::membership::{LastBoot, MemberStatus};
-    use quickcheck::quickcheck;
 
     /// Creates entries from pairs of a node and a number that stands for its status and one boot.
     fn members(of: &[(u8, u8)]) -> Members {
@@ -223,7 +222,7 @@ mod tests {
         merged
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn the_cached_sum_and_count_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
             let both = merge(&members(&a), &members(&b));
             let gone = both.values().filter(|member| member.status.is_gone()).count();

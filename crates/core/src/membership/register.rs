@@ -54,7 +54,6 @@ pub(super) fn merge_entries<K: Clone + Ord, V: Clone>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     fn register((count, by, value): (u8, u8, u8)) -> Register<u8> {
         Register { count: (count % 3).into(), by: NodeId((by % 3).into()), value }
@@ -68,7 +67,7 @@ mod tests {
         assert!(after > last, "{after:?}");
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn merging_is_a_semilattice(a: (u8, u8, u8), b: (u8, u8, u8), c: (u8, u8, u8)) -> bool {
             let merged = |a: &Register<u8>, b: &Register<u8>| {
                 let mut merged = a.clone();

@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::record::{Record, Update, Write};
 use crate::boundary::Answer;
@@ -139,7 +139,7 @@ fn requests(siblings: &Siblings) -> impl Iterator<Item = RequestId> {
     siblings.versions().iter().map(|version| version.request)
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn a_bucket_with_one_value_never_shows_a_superseded_write(steps: Vec<Step>) -> bool {
         World::run(Policy::OneValue, &steps)
     }

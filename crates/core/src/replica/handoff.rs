@@ -1,4 +1,5 @@
 //! In a handoff, a node that stores records of keys of which it is not a home moves these records to the homes.
+//! The paper's hinted handoff is something else, and ends in `hint_delivery.rs`.
 //!
 //! A node can have such records because the ring has changed, because another commit superseded a ring change, or
 //! because a coordinator used an old ring. The procedure is always the same:

@@ -6,7 +6,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::record::{Record, Update, Write};
 use crate::boundary::Answer;
@@ -217,7 +217,7 @@ fn merge(a: &Siblings, b: &Siblings) -> Siblings {
     a.merge(b, Policy::KeepSiblings)
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     /// This law ensures that no acknowledged write is lost: a write can only replace versions that its client had read.
     fn a_context_contains_only_writes_that_the_client_knows(steps: Vec<Step>) -> bool {
         let world = World::run(&steps);

@@ -56,7 +56,6 @@ impl Moves {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     fn owners(ids: &[u8]) -> Vec<NodeId> {
         ids.iter().map(|&id| NodeId(u64::from(id % 8))).collect()
@@ -76,7 +75,7 @@ mod tests {
         assert_eq!(shares, [(1, 2, 3), (2, 2, 0), (3, 0, 1)]);
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn moves_lead_from_before_to_after(table: Vec<(u8, u8)>) -> bool {
             let (before, after): (Vec<u8>, Vec<u8>) = table.into_iter().unzip();
             let (mut before, after) = (owners(&before), owners(&after));

@@ -90,7 +90,7 @@ mod tests {
         nodes
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn every_list_has_the_homes_in_the_order_of_the_ring(homes: Vec<u64>, few: u64, each: u8) -> bool {
             let each = usize::from(each % 4 + 1);
             let partitions = homes.len() / each;

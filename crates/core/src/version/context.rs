@@ -53,13 +53,12 @@ impl Context {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     fn context_at(latest: u64) -> Context {
         Context(VersionVector::EMPTY.with_latest(WallTime(latest)))
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn a_write_is_later_than_its_context_and_not_before_the_clock(latest: u32, now: u32) -> bool {
             let time = context_at(latest.into()).write_time(WallTime(now.into()));
             time.0 >= now.into() && (latest == 0 || time.0 > latest.into())

@@ -62,7 +62,6 @@ fn is_same_store(one: Actor, other: Actor) -> bool {
 mod tests {
     use super::*;
     use crate::id::{NodeId, StoreId};
-    use quickcheck::quickcheck;
 
     fn dot(node: u64, sequence: u64, counter: u64) -> Dot {
         Dot { actor: Actor { node: NodeId(node), store: StoreId(1), boot: 1, sequence }, counter }
@@ -103,7 +102,7 @@ mod tests {
         order.into_iter().collect()
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         fn pruning_gives_the_same_result_as_the_simple_implementation(
             entries: Vec<(u8, u8, u8)>,
             parents: Vec<(u8, u8)>,

@@ -79,7 +79,7 @@ fn written_inputs_can_be_read() {
     fn holds(inputs: Vec<AnyRecordedInput>) -> bool {
         read(&segment(&inputs)) == Ok((number_inputs(&inputs), Vec::new()))
     }
-    quickcheck::quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
+    cartwheel_laws::checker().quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn every_prefix_of_a_file_reads_as_a_prefix_of_the_inputs() {
             Err(error) => cut < file.len() && error.lines().count() == 1 && best == 0,
         })
     }
-    quickcheck::QuickCheck::new().tests(30).quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
+    cartwheel_laws::checker().tests(30).quickcheck(holds as fn(Vec<AnyRecordedInput>) -> bool);
 }
 
 #[test]
@@ -115,14 +115,12 @@ fn a_changed_byte_is_detected_and_damages_only_its_frame() {
             Err(error) => error.lines().count() == 1,
         }
     }
-    quickcheck::QuickCheck::new()
-        .tests(300)
-        .quickcheck(holds as fn(Vec<AnyRecordedInput>, usize, u8) -> bool);
+    cartwheel_laws::checker().tests(300).quickcheck(holds as fn(Vec<AnyRecordedInput>, usize, u8) -> bool);
 }
 
 #[test]
 fn a_damaged_frame_is_reported_in_one_line_and_the_others_are_read() {
-    let mut g = Gen::new(20);
+    let mut g = cartwheel_laws::generator(20);
     let inputs: Vec<AnyRecordedInput> = (0..9).map(|_| AnyRecordedInput::arbitrary(&mut g)).collect();
     let before = segment(&inputs[..4]).len();
     let mut file = segment(&inputs);
@@ -198,5 +196,5 @@ fn the_start_of_a_boot_is_read_as_it_was_written() {
         let read = Head::decode(head.encode().into()).expect("what was written");
         format!("{read:?}") == format!("{head:?}")
     }
-    quickcheck::quickcheck(holds as fn(AnyConfig, AnyBoot, u32) -> bool);
+    cartwheel_laws::checker().quickcheck(holds as fn(AnyConfig, AnyBoot, u32) -> bool);
 }

@@ -83,7 +83,7 @@ fn a_recording_of_hashes_contains_no_values() {
     assert!(seen > 20, "{seen}");
 }
 
-quickcheck::quickcheck! {
+cartwheel_laws::laws! {
     fn a_redacted_value_keeps_its_length(value: Vec<u8>) -> bool {
         redact(&value).len() == value.len()
     }

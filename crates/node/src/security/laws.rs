@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use cartwheel_core::membership::Bucket;
 use ipnet::{IpNet, Ipv4Net};
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::policy::{Grantee, Method, Permission, Policy, Scope, Source, User};
 
@@ -90,7 +90,7 @@ fn is_within(inner: &[bool], outer: &[bool]) -> bool {
     inner.iter().zip(outer).all(|(inner, outer)| inner <= outer)
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn a_grant_removes_no_permission(policy: Policy, permission: Permission, scope: Scope, grantee: Grantee) -> bool {
         let mut more = policy.clone();
         more.grant(permission, scope, grantee);

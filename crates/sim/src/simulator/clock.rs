@@ -78,7 +78,7 @@ mod tests {
         }
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn scaling_is_exact(ns: u64, part: i32) -> bool {
             let exact = |ns| (i128::from(ns) * i128::from(part)).div_euclid(i128::from(PPB)) as i64;
             [ns, ns >> 20].into_iter().all(|ns| scale(ns, part.into(), PPB) == exact(ns))

@@ -135,7 +135,6 @@ impl EventPlace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
     /// An event is a time, a link and a subject.
     fn first_numbers(events: &[(u16, bool, u8)]) -> Vec<u64> {
@@ -149,7 +148,7 @@ mod tests {
         events.iter().map(&mut draw).collect()
     }
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         /// Leaves out all events about one subject, and checks that the numbers of the other events on the same link
         /// stay the same.
         fn without_one_subject_the_others_keep_their_numbers(events: Vec<(u16, bool, u8)>, left_out: u8) -> bool {

@@ -113,7 +113,7 @@ mod tests {
     use super::*;
     use std::collections::BTreeSet;
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         /// Each step schedules an event, and some also remove one.
         fn events_leave_by_time_and_then_in_the_order_of_their_arrival(steps: Vec<(u8, u8)>) -> bool {
             let (mut queue, mut model, mut now) = (Queue::new(), BTreeSet::new(), 0);

@@ -105,14 +105,13 @@ fn decode(stored: &[u8]) -> Totals {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
     use tempfile::TempDir;
 
     use super::*;
     use crate::engine::tests::{commit, identity, key, record};
     use crate::open::Store;
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         /// Each commit changes one of a few keys: it writes another value or other hints, or removes the record.
         fn stored_totals_equal_counted_totals(commits: Vec<(u8, Option<(u8, u8)>)>) -> bool {
             let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");

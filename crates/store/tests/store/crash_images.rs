@@ -39,15 +39,8 @@ fn temporary_directory() -> TempDir {
     TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory")
 }
 
-fn has_strace() -> bool {
-    let is_installed = Command::new("strace").arg("-V").output().is_ok();
-    if !is_installed {
-        #[allow(clippy::print_stderr, reason = "a test that tests nothing must say so")]
-        {
-            eprintln!("SKIPPED: strace is not installed; no crash images were tried");
-        }
-    }
-    is_installed
+fn require_strace() {
+    assert!(Command::new("strace").arg("-V").output().is_ok(), "this test needs strace; install it");
 }
 
 fn write_image(image: &Image) -> TempDir {
@@ -87,9 +80,7 @@ fn try_images(
     images_per_recording: usize,
     draw_faults: impl Fn(&mut RandomSource) -> Option<String>,
 ) {
-    if !has_strace() {
-        return;
-    }
+    require_strace();
     // The log of a failed test says which damage the store has found.
     _ = tracing_subscriber::fmt().with_test_writer().with_max_level(tracing::Level::WARN).try_init();
     let images = std::env::var("CARTWHEEL_CRASH_IMAGES").map_or(IMAGES, |it| it.parse().expect("a number"));
@@ -130,9 +121,7 @@ fn try_images(
 /// everything that is not in it.
 #[test]
 fn a_list_of_tables_is_durable_before_older_ones_are_deleted() {
-    if !has_strace() {
-        return;
-    }
+    require_strace();
     // At these syncs, the thread that writes tables has just replaced the list of one of the keyspaces. Sometimes the end of a
     // process interrupts a call, so there are several attempts.
     for number in [14, 21, 28].repeat(3) {

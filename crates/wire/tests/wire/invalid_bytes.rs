@@ -10,7 +10,6 @@ use cartwheel_wire::{
     DecodeError, decode_cluster, decode_context, decode_key, decode_message, decode_record, encode_cluster,
     encode_context, encode_key, encode_message, encode_record,
 };
-use quickcheck::quickcheck;
 
 use crate::arbitrary::{AnyCluster, AnyContext, AnyKey, AnyMessage, AnyRecord};
 use crate::golden::{dot, siblings};
@@ -36,7 +35,7 @@ fn damage(bytes: &[u8], at: usize, flip: u8, cut: usize) -> Vec<u8> {
     bytes
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn random_bytes_never_panic(bytes: Vec<u8>) -> bool {
         decode_as_anything(&bytes);
         true

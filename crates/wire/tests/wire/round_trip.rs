@@ -13,7 +13,6 @@ use cartwheel_wire::{
     decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
     encode_key, encode_message, encode_record, put_input,
 };
-use quickcheck::quickcheck;
 
 use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, AnyKey, AnyMessage, AnyRecord};
 use crate::golden;
@@ -60,7 +59,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     }
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn messages(message: AnyMessage) -> bool {
         decode_message(encode_message(&message.0)).as_ref() == Ok(&message.0)
     }

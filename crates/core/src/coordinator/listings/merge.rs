@@ -72,7 +72,7 @@ mod tests {
         Entry { term: vec![(number >> 8) as u8 % 4].into(), key: vec![number as u8 % 16].into() }
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         /// The result contains every entry once, in order. It does not depend on the division into pages, or on the
         /// order in which the pages arrive.
         fn the_merged_list_is_sorted_and_has_no_duplicates(answers: Vec<Vec<u16>>, sizes: Vec<u8>, most: u8) -> bool {

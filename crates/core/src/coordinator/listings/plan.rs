@@ -88,7 +88,7 @@ mod tests {
         plan(&all, NodeId(me), homes)
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         /// If a partition has no available home, the plan fails with that partition.
         fn every_partition_is_assigned_to_one_home(count: u64, n: u8, me: u64, down: Vec<u64>) -> bool {
             let (count, n) = (1 + count % 12, 1 + n % 5);

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use crate::id::{ClusterId, NodeId, StoreId};
 use crate::membership::{Change, Cluster, Progress, Share};
@@ -118,7 +118,7 @@ fn gossip_until_stable(nodes: &mut [Node], proposing: u8) {
     }
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn all_nodes_settle_the_same_identity(steps: Vec<Step>, proposing: u8) -> bool {
         let (mut nodes, proposing) = create_cluster(proposing);
         let mut all = Vec::new();

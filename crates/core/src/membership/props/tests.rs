@@ -1,7 +1,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::config::Config;
@@ -68,7 +68,7 @@ fn merged(a: &Cluster, b: &Cluster) -> Cluster {
     merged
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn merging_keeps_the_whole_properties_of_one_side(
         steps: Vec<(bool, u8, Option<Props>)>
     ) -> bool {

@@ -5,7 +5,7 @@ mod world;
 
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, QuickCheck};
+use quickcheck::{Arbitrary, Gen};
 
 use self::world::{INTERVAL, World};
 use super::codec::{PACKET_BYTES_MAX, Packet};
@@ -276,7 +276,7 @@ fn malformed_messages_are_counted_and_ignored() {
         }
         swim.ignored().malformed == count && out.len() == effects
     }
-    QuickCheck::new().quickcheck(is_lawful as fn(Vec<Vec<u8>>) -> bool);
+    cartwheel_laws::checker().quickcheck(is_lawful as fn(Vec<Vec<u8>>) -> bool);
 }
 
 /// A packet that can be decoded. It contains small numbers, so that it often concerns an existing node.
@@ -373,5 +373,5 @@ fn random_packets_break_no_invariant() {
         let known = swim.foca.iter_membership_state().map(|member| member.id().node);
         swim.down().eq(down) && known.collect::<BTreeSet<_>>() == swim.members
     }
-    QuickCheck::new().tests(2_000).quickcheck(is_lawful as fn(Vec<AnyPacket>) -> bool);
+    cartwheel_laws::checker().tests(2_000).quickcheck(is_lawful as fn(Vec<AnyPacket>) -> bool);
 }

@@ -2,7 +2,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::boundary::Quorum;
@@ -82,7 +82,7 @@ fn merge(a: &Cluster, b: &Cluster) -> Cluster {
     merged
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn the_order_of_a_merge_does_not_matter(history: History) -> bool {
         let [a, b] = two_sides(history);
         let both = merge(&a, &b);

@@ -5,8 +5,6 @@ use alloc::sync::Arc;
 use alloc::vec;
 use alloc::vec::Vec;
 
-use quickcheck::quickcheck;
-
 use super::*;
 use crate::id::{NodeId, RequestId, StoreId};
 use crate::replica::Write;
@@ -79,7 +77,7 @@ impl Store {
     }
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     /// Runs two coordinators. Each gets writes without a context, writes with an old context, and states from the
     /// other.
     fn only_merges_exceed_the_limit_and_a_write_can_always_replace_all_siblings(steps: Vec<(bool, u8, u8)>) -> bool {

@@ -4,7 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
 
 use super::{Claimant, claim_homes};
 use crate::id::NodeId;
@@ -110,7 +110,7 @@ fn equal_nodes(ids: impl IntoIterator<Item = u64>) -> Vec<Claimant> {
     ids.into_iter().map(|id| Claimant { node: NodeId(id), weight: 1, zone: 0 }).collect()
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     /// The rule also applies to the first few homes, which buckets with a smaller N use.
     fn homes_are_distinct_nodes_in_as_many_zones_as_possible(history: History) -> bool {
         history.all(|nodes, _, homes| {

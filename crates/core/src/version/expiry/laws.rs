@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use bytes::Bytes;
-use quickcheck::quickcheck;
 
 use super::*;
 use crate::datatype::{MergedValue, Mutation, Op, SetOp, State};
@@ -96,7 +95,7 @@ fn name(step: u64) -> Bytes {
     format!("{step}").into()
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     fn only_values_whose_time_is_up_change_and_they_keep_their_dots_and_pasts(steps: Steps, now: u8) -> bool {
         let now = WallTime(u64::from(now % 40));
         let state = History::of_plain_values(steps, Policy::KeepSiblings).read(WallTime(0));

@@ -67,7 +67,7 @@ mod tests {
         assert!((0.126..0.133).contains(&head), "{head}");
     }
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn only_existing_ranks_are_chosen(theta: u8, count: u16, seed: u64) -> bool {
             let count = 1 + u32::from(count) % 500;
             let (ranks, mut stream) =

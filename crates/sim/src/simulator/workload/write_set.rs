@@ -100,7 +100,7 @@ mod tests {
 
     use super::*;
 
-    quickcheck::quickcheck! {
+    cartwheel_laws::laws! {
         fn a_write_set_behaves_like_a_set_of_numbers(a: (Vec<u16>, u16), b: (Vec<u16>, u16), gone: u16) -> bool {
             let of = |(places, floor): (Vec<u16>, u16)| {
                 let floor = usize::from(floor % 800).saturating_sub(400);

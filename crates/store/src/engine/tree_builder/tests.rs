@@ -1,7 +1,6 @@
 use std::thread;
 
 use cartwheel_core::anti_entropy::{TreeHash, TreeNode};
-use quickcheck::quickcheck;
 use tempfile::TempDir;
 
 use super::*;
@@ -28,7 +27,7 @@ fn hashes(engine: &Engine) -> Vec<Vec<TreeHash>> {
     (0..PARTITIONS).map(|it| engine.tree_hashes(Partition(it), &nodes).expect("built")).collect()
 }
 
-quickcheck! {
+cartwheel_laws::laws! {
     /// The result must not depend on the commits between two steps, nor on the trees that are discarded in the
     /// meantime.
     fn trees_built_in_the_background_equal_trees_built_at_once(earlier: Vec<Commit>, later: Vec<Commit>, discarded: Vec<u8>) -> bool {

@@ -25,9 +25,8 @@ pub fn remove_parts(mut len: usize, part_min: usize, mut remove: impl FnMut(std:
 #[cfg(test)]
 mod tests {
     use super::*;
-    use quickcheck::quickcheck;
 
-    quickcheck! {
+    cartwheel_laws::laws! {
         /// For a list that fails as long as it has all `needed` items, exactly these items remain.
         fn exactly_the_needed_items_remain(len: u8, needed: Vec<u8>) -> bool {
             let needed: Vec<u8> = needed.into_iter().filter(|item| *item < len).collect();

@@ -3,7 +3,7 @@
 # HTTP and TLS. The published suites of the Python client and of no-riak run too. If RIAK_GOPATH and RIAK_NODEJS_CLIENT name checkouts
 # (see published.sh), so do those of the Go client and of basho-riak-client.
 #
-#   clients/run.sh [FEATURE]     runs only the tests whose names contain FEATURE
+#   conformance/run.sh [FEATURE]     runs only the tests whose names contain FEATURE
 #
 # CARTWHEEL names the binary to test. By default, the script builds it.
 #
@@ -58,7 +58,7 @@ else
   cat "$work/pip.log" 2>/dev/null
   echo "SKIPPED: the Python client could not be installed; its suites were not run"
 fi
-if command -v npm >/dev/null && mkdir -p "$tools/node" && cp clients/node/* "$tools/node/" &&
+if command -v npm >/dev/null && mkdir -p "$tools/node" && cp conformance/node/* "$tools/node/" &&
   (cd "$tools/node" && npm ci --silent --no-audit --no-fund >"$work/npm.log" 2>&1); then
   node=node
 else
@@ -70,7 +70,7 @@ python_suite() { # python_suite NAME WORDS...
   [ -n "$python" ] || return 0
   say "$1"
   shift
-  (cd clients/python && "$python" "$@") || fail "python $*"
+  (cd conformance/python && "$python" "$@") || fail "python $*"
 }
 node_suite() {
   [ -n "$node" ] || return 0
@@ -85,7 +85,7 @@ export RIAK_PB_PORT=$pb RIAK_HTTP_PORT=$http ADMIN="$cartwheel admin --node http
 # --- every request of the clients
 
 start plain $http
-clients/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 python_suite "Python, protocol buffers" suite.py pbc --only "$only"
 python_suite "Python, HTTP" suite.py http --only "$only"
 [ -n "$only" ] || python_suite "migrate.py" migration.py
@@ -96,7 +96,7 @@ stop
 # --- the same requests with users, over TLS
 
 start tls $http --tls
-clients/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/types.sh >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 ca=$work/tls/tls/ca.pem
 for command in "add-user ada password=swordfish" "add-source ada 127.0.0.1/32 password" "add-user grace" \
   "add-source grace 127.0.0.1/32 certificate" "add-user nobody password=nothing" "add-source nobody 127.0.0.1/32 password"; do
@@ -116,7 +116,7 @@ node_suite "Node, basho-riak-client, TLS and a password" basho.js ada swordfish 
 node_suite "Node, no-riak, TLS and a password" no-riak.js ada swordfish
 if [ -n "$python" ]; then
   say "users without permissions"
-  (cd clients/python && "$python" refused.py --ca "$ca" nobody nothing && "$python" refused.py --ca "$ca" ada wrong) || fail "refused.py"
+  (cd conformance/python && "$python" refused.py --ca "$ca" nobody nothing && "$python" refused.py --ca "$ca" ada wrong) || fail "refused.py"
 fi
 stop
 
@@ -125,7 +125,7 @@ stop
 [ -n "$only" ] && exit "$failed"
 export RIAK_TEST_PB_PORT=$pb RIAK_TEST_HTTP_PORT=$http CARTWHEEL_SET_RIAK_DEFAULTS=true
 start conformance $http
-clients/conformance.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 python_suite "the Python client's own suite, protocol buffers" conformance.py pbc
 python_suite "the Python client's own suite, HTTP" conformance.py http
 stop
@@ -134,7 +134,7 @@ stop
 # client's own connection pool.
 if [ -n "$node" ]; then
   start no-riak 8098
-  ADMIN="$cartwheel admin" clients/conformance.sh no-riak >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+  ADMIN="$cartwheel admin" conformance/prepare.sh no-riak >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
   say "no-riak's own suite"
   (cd "$tools/node/node_modules/no-riak" &&
     NODE_OPTIONS=--no-deprecation ../.bin/mocha --reporter dot test/kv.js test/2i.js test/buckets.js test/other.js test/crdt) ||
@@ -143,8 +143,8 @@ if [ -n "$node" ]; then
 fi
 
 start secure $http --tls
-clients/conformance.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
-clients/conformance.sh security >"$work/security.log" 2>&1 || { cat "$work/security.log"; fail "security"; }
+conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/prepare.sh security >"$work/security.log" 2>&1 || { cat "$work/security.log"; fail "security"; }
 ca=$work/secure/tls
 "$cartwheel" cert client riakuser --ca "$ca" --output "$work" >>"$work/security.log" 2>&1
 "$cartwheel" cert authority "$work/other" >>"$work/security.log" 2>&1
@@ -160,19 +160,19 @@ published=()
 if [ -n "${RIAK_GOPATH:-}" ] && command -v go >/dev/null; then
   published+=(go)
 else
-  echo "SKIPPED: the Go client's own suite: no Go, or RIAK_GOPATH names no checkout (clients/published.sh)"
+  echo "SKIPPED: the Go client's own suite: no Go, or RIAK_GOPATH names no checkout (conformance/published.sh)"
 fi
 if [ -n "${RIAK_NODEJS_CLIENT:-}" ] && [ -n "$node" ]; then
   published+=(node)
 else
-  echo "SKIPPED: basho-riak-client's own suite: no Node.js, or RIAK_NODEJS_CLIENT names no checkout (clients/published.sh)"
+  echo "SKIPPED: basho-riak-client's own suite: no Node.js, or RIAK_NODEJS_CLIENT names no checkout (conformance/published.sh)"
 fi
 [ ${#published[@]} -gt 0 ] || exit "$failed"
 published() { # published HEADING PART
   local client
   for client in "${published[@]}"; do
     say "the $client client's own suite$1"
-    clients/published.sh "$client" "$2" || fail "published.sh $client $2"
+    conformance/published.sh "$client" "$2" || fail "published.sh $client $2"
   done
 }
 export TOOLS=$tools TEST_CA=$work/test-ca RIAK_HOST=127.0.0.1 RIAK_PORT=$pb
@@ -189,7 +189,7 @@ mkdir -p "$TEST_CA/certs" "$TEST_CA/private"
     cp "$TEST_CA/riakuser.key" "$TEST_CA/private/riakuser-client-cert-key.pem" &&
     openssl pkcs12 -export -passout pass: -in "$TEST_CA/riakuser.pem" -inkey "$TEST_CA/riakuser.key" \
       -out "$TEST_CA/certs/riakuser-client-cert.pfx" &&
-    clients/conformance.sh security
+    conformance/prepare.sh security
 } >"$work/security.log" 2>&1 || { cat "$work/security.log"; fail "certificates and users"; }
 for _ in $(seq 100); do
   grep -q 'used what="certificates for clients"' "$n1/node.log" && break
@@ -200,12 +200,12 @@ published ", security" security
 stop
 
 start published $http
-clients/conformance.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 published "" plain
 stop
 
 CARTWHEEL_SET_N=4 start wide $http --nodes 4
-clients/conformance.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
+conformance/prepare.sh types >"$work/types.log" || { cat "$work/types.log"; fail "bucket types"; }
 published " with N = 4" wide
 stop
 

@@ -1,6 +1,6 @@
 """Checks which changes `examples/python/migrate.py` copies, and which ones it keeps, between buckets of one cluster at RIAK_PB_PORT.
 
-The cluster has the bucket types of clients/types.sh. The exit status is 1 if a check has failed.
+The cluster has the bucket types of conformance/types.sh. The exit status is 1 if a check has failed.
 """
 import os
 import sys

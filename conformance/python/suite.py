@@ -2,7 +2,7 @@
 
     suite.py pbc|http [--user NAME --password WORD --ca FILE]
 
-The node listens at RIAK_HOST (127.0.0.1), RIAK_PB_PORT and RIAK_HTTP_PORT, and has the bucket types of clients/types.sh. The script
+The node listens at RIAK_HOST (127.0.0.1), RIAK_PB_PORT and RIAK_HTTP_PORT, and has the bucket types of conformance/types.sh. The script
 prints a line for each feature. The exit status is 1 if one has failed.
 """
 import argparse

@@ -6,7 +6,7 @@ The cases are those in `must-pass.txt`, which Riak KV 3.2.3 passes. With --secur
 and without it, only the others. The exit status is 1 if a case fails or is skipped.
 
 The suite reads the address of the node from RIAK_TEST_HOST, RIAK_TEST_PB_PORT and RIAK_TEST_HTTP_PORT, and the certificates
-from RIAK_TEST_SECURITY_*. The node has the bucket types of conformance.sh.
+from RIAK_TEST_SECURITY_*. The node has the bucket types of prepare.sh.
 """
 import argparse
 import os

@@ -3,7 +3,7 @@
 //
 //   no-riak.js [USER PASSWORD]
 //
-// The node listens at RIAK_HOST:RIAK_PB_PORT, and has the bucket types of clients/types.sh.
+// The node listens at RIAK_HOST:RIAK_PB_PORT, and has the bucket types of conformance/types.sh.
 
 const assert = require('assert');
 const Riak = require('no-riak');

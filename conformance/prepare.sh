@@ -2,7 +2,7 @@
 # Creates the bucket types and users that the published suites of the clients expect. ADMIN is a command with the arguments of
 # riak-admin.
 #
-#   conformance.sh types | security | no-riak
+#   prepare.sh types | security | no-riak
 set -eu
 make() {
   $ADMIN bucket-type create "$1" "$2" && $ADMIN bucket-type activate "$1"
