@@ -59,7 +59,7 @@ bench-page:
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, digests as wasm32, and the papers.
+# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, digests as wasm32, Prometheus, Riak's clients, and the papers.
 ci-full:
     .ci/run
     ci/fuzz.sh
@@ -70,6 +70,7 @@ ci-full:
     CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
     ci/wasm.sh
     ci/prometheus.sh
+    conformance/run.sh
     cargo run --release --locked -- paper all
     ci/scripts.sh ray
 

@@ -8,7 +8,7 @@
 # CARTWHEEL names the binary to test. By default, the script builds it.
 #
 # The script needs Python 3.10 or later with venv, and Node.js 18 or later with npm, and downloads the clients. If one of them is
-# missing, the script says so, and prints SKIPPED for its suites.
+# missing, the script runs the other suites, and fails.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 only=${1:-}
@@ -56,14 +56,14 @@ if command -v python3 >/dev/null && python3 -m venv "$tools/python" >/dev/null 2
   touch "$("$python" -c 'import sysconfig; print(sysconfig.get_paths()["purelib"])')/README.md"
 else
   cat "$work/pip.log" 2>/dev/null
-  echo "SKIPPED: the Python client could not be installed; its suites were not run"
+  fail "the Python client could not be installed; its suites were not run"
 fi
 if command -v npm >/dev/null && mkdir -p "$tools/node" && cp conformance/node/* "$tools/node/" &&
   (cd "$tools/node" && npm ci --silent --no-audit --no-fund >"$work/npm.log" 2>&1); then
   node=node
 else
   cat "$work/npm.log" 2>/dev/null
-  echo "SKIPPED: the Node clients could not be installed; their suites were not run"
+  fail "the Node clients could not be installed; their suites were not run"
 fi
 
 python_suite() { # python_suite NAME WORDS...

@@ -487,7 +487,7 @@ mod tests {
         let text = text.replacen("8099", "9099", 1).replace("n = 1", "n = 3");
         let settings = parse(&text).and_then(Settings::new).expect("valid");
         assert!(!settings.file.is_founder());
-        assert_eq!(settings.core.contact.address, "peer=127.0.0.1:9099,http=127.0.0.1:9098");
+        assert_eq!(settings.core.contact.address, "peer=127.0.0.1:9099,http=127.0.0.1:9098,n=ring");
         assert_eq!(settings.core.founders, [NodeId::from_name("n1")]);
     }
 

@@ -13,7 +13,8 @@ use crate::id::NodeId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LoneBoots {
     pub first: u64,
-    /// This is true if most members have heard from these boots, so that other nodes have got most of the writes.
+    /// This is true if most members knew the boot at each lone write, or all members have accepted the disk since. Other nodes
+    /// have then got most of the writes.
     pub were_heard: bool,
 }
 
@@ -25,6 +26,7 @@ pub(crate) struct LoneWrites {
     /// The members that have not said since the start what they remember of this store.
     pub unheard: BTreeSet<NodeId>,
     is_known_to_majority: bool,
+    is_old_copy: bool,
     /// This is true while lone writes must not be acknowledged, because `boots` is not on the disk yet.
     pub awaits_save: bool,
     /// This is true if a put has just begun to wait, and the state machines have not reacted yet.
@@ -44,7 +46,8 @@ impl LoneWrites {
         let before = self.to_save();
         let boots = self.boots.get_or_insert(LoneBoots { first: boot, were_heard: true });
         if !self.unheard.is_empty() {
-            (boots.were_heard, self.must_be_saved) = (self.is_known_to_majority, true);
+            boots.were_heard &= self.is_known_to_majority;
+            self.must_be_saved = true;
         }
         if self.to_save() != before {
             (self.awaits_save, self.needs_save) = (true, true);
@@ -58,12 +61,15 @@ impl LoneWrites {
     /// Call this regularly while most members know this boot.
     pub fn on_known_to_majority(&mut self, has_hints: bool) {
         self.is_known_to_majority = true;
-        self.must_be_saved &= has_hints || self.awaits_save || !self.unheard.is_empty();
-        self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
+        self.must_be_saved &= self.is_old_copy || has_hints || self.awaits_save || !self.unheard.is_empty();
+        // A write that was made in isolation may have no hint: the node may have refused it, or crashed before it.
+        if self.unheard.is_empty() && !self.is_old_copy {
+            self.boots.iter_mut().for_each(|boots| boots.were_heard = true);
+        }
     }
 
     pub fn on_old_copy(&mut self) {
-        self.must_be_saved = true;
+        (self.must_be_saved, self.is_old_copy) = (true, true);
     }
 }
 
@@ -84,6 +90,18 @@ mod tests {
         writes.on_saved(writes.to_save());
         writes.on_put(4);
         assert!(!writes.awaits_save);
+    }
+
+    #[test]
+    fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
+        let mut writes = LoneWrites { unheard: [NodeId(2)].into(), ..LoneWrites::default() };
+        writes.on_put(4);
+        writes.on_known_to_majority(false);
+        writes.on_put(4);
+        writes.unheard.clear();
+        writes.on_old_copy();
+        writes.on_known_to_majority(true);
+        assert_eq!(writes.boots, Some(LoneBoots { first: 4, were_heard: false }));
     }
 
     #[test]

@@ -273,6 +273,7 @@ impl Simulator<'_> {
             listener(NodeEvent::Born { node, config, boot, now, outputs, next: core.next_timeout() });
         }
         process.node = Some(core);
+        self.update_ring(node);
         self.execute_outputs(node, &mut outbox);
         let commits = self.processes[node as usize].disk.log.written();
         self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));

@@ -40,6 +40,9 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     // The first zone often gets more than its share of the nodes.
     scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
+    // With the short timeout of a cluster of many nodes, no reply from a distant zone would ever come in time.
+    let min =
+        if scenario.cluster.replica_timeout < Span::from_ms(20) { min.min(Span::from_ms(2)) } else { min };
     scenario.network.between_zones = Some(Latency::Exponential { min, mean: Span::from_ms(1) });
 }
 
