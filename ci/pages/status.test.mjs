@@ -60,7 +60,7 @@ test("the key and the value of a user stay text", async () => {
 test("a node that hangs and is killed has hints, slow requests and no answer", async () => {
   process.kill(pids.n3, "SIGSTOP");
   await put(MARKUP, "eggs", "?w=all&timeout=1000").finally(() => process.kill(pids.n3, "SIGKILL"));
-  assert.match(await waitFor(page, "#slow", MARKUP), /write to n3: \d+ ms, no answer/);
+  assert.match(await waitFor(page, "#slow", MARKUP), /write to n3: [\d,]+ ms, no answer/);
   await waitFor(page, "#problems", "n3 does not answer");
   await waitFor(page, "#hints", "n3");
   await waitFor(page, "#members", "down");
