@@ -91,7 +91,8 @@ enum Command {
         /// Commit only if the current plan has this id, which `plan` prints.
         #[arg(long, value_name = "PLAN")]
         plan: Option<String>,
-        /// Commit even if a node that the change needs cannot be reached. The change then waits for that node.
+        /// Commit even if a node that the change needs cannot be reached. The change then waits for that node. While n is
+        /// being raised, this also allows the removal of a partition's last home.
         #[arg(long)]
         force: bool,
     },

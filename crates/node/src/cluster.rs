@@ -139,6 +139,9 @@ pub struct PlanReport {
     /// The number of copies of partitions that new homes have to fetch. Each partition has N homes, and the owner is one
     /// of them.
     pub copies: usize,
+    /// The number of partitions whose homes are all declared dead.
+    #[serde(default)]
+    pub abandoned: usize,
     /// The N after the commit, if that is higher than before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub n: Option<u8>,
@@ -516,9 +519,20 @@ impl PlanReport {
             moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
             balance,
             copies: fetches.values().sum(),
+            abandoned: abandoned_partitions(cluster, plan),
             n: plan.raised_n().map(|[_, after]| after),
         }
     }
+}
+
+/// Counts the partitions of which `plan` declares every home dead. New homes that still fetch their data are no homes yet.
+pub(crate) fn abandoned_partitions(cluster: &Cluster, plan: &Plan) -> usize {
+    let is_dead = |node: &NodeId| plan.changes.get(node).is_some_and(Change::is_forced);
+    let homes = |partition| cluster.ring.read_homes(Partition(partition), cluster.homes_per_get());
+    let is_abandoned = |homes: &&[NodeId]| {
+        homes.iter().any(is_dead) && homes.iter().all(|node| is_dead(node) || cluster.is_gone(*node))
+    };
+    (0..cluster.ring.partitions()).map(homes).filter(is_abandoned).count()
 }
 
 /// Returns a hash of the plan. It is the same on every node.

@@ -91,7 +91,6 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
     if !plan.changes.is_empty() {
         lines.push(staged_changes(&plan.changes));
     }
-    lines.extend(plan.n.map(|n| format!("n is raised to {n}, and cannot be lowered again")));
     let mut balance = Table::new(["node", "owns", "then", "fetches"]);
     for node in &plan.balance {
         balance.row(&[&node.node, &node.before, &node.after, &node.fetches]);
@@ -113,6 +112,13 @@ pub fn plan(plan: &PlanReport, alive_but_removed: &[String]) -> String {
              over first; `clear` discards the staged changes"
         )
     }));
+    if plan.abandoned > 0 {
+        let count = plan.abandoned;
+        lines.push(format!(
+            "warning: every home of {count} partitions is declared dead, so their data can be lost"
+        ));
+    }
+    lines.extend(plan.n.map(|n| format!("n is raised to {n}, and cannot be lowered again")));
     lines.push(format!("plan {}", plan.plan));
     lines.join("\n")
 }

@@ -111,6 +111,27 @@ fn a_join_that_cannot_end_is_refused_or_cancelled_and_the_name_joins_again() {
 }
 
 #[test]
+fn the_only_home_is_not_removed_by_mistake_while_n_is_raised() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = Vec::from(["n1", "n2", "n3"].map(|name| Node::new(&dir, name)));
+    let founder = nodes[0].peer;
+    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes.iter_mut().for_each(Node::start);
+    let mut cluster = Cluster { nodes, dir };
+    ["n2", "n3"].iter().for_each(|name| wait_for_status(&cluster, name, "joining"));
+    // Without n3, the change cannot get past its first step.
+    cluster.nodes[2].kill();
+    for words in [["join", "n2"], ["join", "n3"], ["raise-n", "3"], ["commit", "--force"]] {
+        cluster.nodes[0].cluster_command_output(&words);
+    }
+    wait_until("n2 knows of the commit", || cluster.nodes[1].status()["member"] == "member");
+    cluster.nodes[0].kill();
+    let plan = cluster.nodes[1].cluster_command_output(&["remove", "n1"]);
+    assert!(plan.contains("warning: every home of"), "{plan}");
+    assert!(refusal(&cluster.nodes[1], &["commit"]).contains("only copies"));
+}
+
+#[test]
 fn a_founder_that_has_left_joins_again() {
     let mut cluster = Cluster::of_three();
     write_keys(&cluster.nodes[0]);

@@ -4,7 +4,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan};
 
 use super::Server;
-use crate::cluster::{AdminError, Names};
+use crate::cluster::{AdminError, Names, abandoned_partitions};
 use crate::contact::can_raise_n;
 use crate::generation::next_name;
 use crate::start::RunError;
@@ -25,7 +25,7 @@ impl Server {
         }
     }
 
-    /// Every step of a change waits for every member. A removal is always allowed, because other removals may have to follow.
+    /// Every step of a change waits for every member. A removal may go on without them, because other removals may have to follow.
     pub(super) fn check_commit(&self, plan: &Plan, is_forced: bool) -> Result<(), AdminError> {
         let status = self.node.status();
         let cluster = status.cluster();
@@ -38,6 +38,14 @@ impl Server {
         let needed: Vec<NodeId> = cluster.active().chain(newcomers).filter(|node| !is_dead(node)).collect();
         if plan.ring.n_of_sets()[1] > cluster.n {
             check_releases(cluster, &needed)?;
+        }
+        let abandoned = abandoned_partitions(cluster, plan);
+        if abandoned > 0 && cluster.homes_per_get() < cluster.homes_per_key() && !is_forced {
+            let message = format!(
+                "n is still being raised, so the plan may remove the only copies of {abandoned} partitions; start their homes \
+                 again and `clear` the plan, or give that data up with --force"
+            );
+            return Err(AdminError::new("last_copy", message));
         }
         let stopped = self.stopped(&needed);
         if stopped.is_empty() || is_forced || plan.changes.values().any(Change::is_forced) {
