@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the commands of README.md, docs/ and examples/README.md as a reader types them: page by page, each in a directory and with a
 # cluster of its own. If the comment beside a command begins with JSON or an HTTP status, the output must contain it. If it
-# begins with `fails`, the exit status must be 1.
+# begins with `fails`, the exit status must be 1. A block marked `shell` is not run: it needs another cluster, and has a test of its own.
 #
 #   ci/docs.sh [PAGE...]
 #
@@ -47,7 +47,14 @@ unset "${!CARTWHEEL_@}"
 
 cartwheel() {
   if [ "$1" = explore ]; then # It runs until Ctrl-C, and must have printed its address by then.
-    { timeout --preserve-status --signal INT 5 cartwheel "$@"; echo "status $?"; } | grep -cE '^open .*http|^status 0' | grep -qx 2
+    timeout --preserve-status --signal INT 120 cartwheel "$@" >explore.log 2>&1 &
+    until grep -qs '^open .*http' explore.log; do
+      kill -0 $! || { cat explore.log; return 1; }
+      sleep 0.1
+    done
+    rm explore.log
+    kill -ALRM $! # For `timeout`, the time is then up.
+    wait $!
     return
   fi
   if [ "$1" != dev ] || [ "${2-}" = add ]; then
@@ -79,6 +86,7 @@ run() { # run COMMAND
   local status=0 wanted=0 text
   # A planted bug makes the result of a scenario red.
   [[ $1 != *"sim run"*--flaw* && $1 != *"# fails"* ]] || wanted=1
+  [[ $1 != curl*"# 404"* ]] || wanted=22
   text=$(sed -nE 's/.*# (\{.*\}).*/\1/p; s/.*# ([0-9]{3}):.*/HTTP\/1.1 \1/p' <<<"$1")
   eval "$1" >"$work/output" 2>&1 </dev/null || status=$?
   if [ "$status" != "$wanted" ] || [[ $(<"$work/output") != *"$text"* ]]; then
