@@ -5,11 +5,12 @@
 //! use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 //! use cartwheel_core::storage::StorageOp;
 //! use cartwheel_core::{Boot, ClientOp, ClientRequest, Config, Input, Key, Node, Outbox, Output};
-//! use cartwheel_core::{ReadOptions, ring::Ring, time::Now};
+//! use cartwheel_core::{Quorum, ReadOptions, ring::Ring, time::Now};
 //!
 //! // The only node of a cluster starts on an empty disk.
 //! let (id, now, mut out) = (NodeId::from_name("n1"), Now::default(), Outbox::new());
-//! let config = Config::new(id, Ring::new(&[id], 8, 3).expect("a valid ring"));
+//! let mut config = Config::new(id, Ring::new(&[id], 8, 1).expect("a valid ring"));
+//! (config.n, config.r, config.w) = (1, Quorum::All, Quorum::All);
 //! let store = StoreId(1);
 //! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
 //! let mut node = Node::new(config, boot, now, &mut out);
