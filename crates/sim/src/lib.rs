@@ -3,6 +3,7 @@
 //! ```
 //! let text = r#"
 //!     name = "crash"
+//!     about = "One of three nodes crashes."
 //!     duration = "2s"
 //!     settle = "30s"
 //!     cluster = { nodes = 3 }
