@@ -208,7 +208,7 @@ pub struct ImportRequest {
     pub undelete: bool,
 }
 
-/// What an import has done with one key. The response lists them in order, and ends with the first one that is refused.
+/// An import reports one of these for each key. The response lists them in order, and ends with the first one that is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ImportOutcome {

@@ -42,7 +42,7 @@ struct Transfers {
     all: usize,
     done: usize,
     nodes: Vec<NodeTransfers>,
-    /// What has yet to happen, in sentences.
+    /// Each sentence names something that has yet to happen.
     waits_for: Vec<String>,
 }
 

@@ -70,7 +70,7 @@ fn date(headers: &HeaderMap, name: &HeaderName) -> Option<SystemTime> {
     })
 }
 
-/// What preconditions are compared with.
+/// The node compares the preconditions of a request with these values.
 #[derive(Clone, Copy, Debug, Default)]
 struct Resource<'a> {
     exists: bool,
