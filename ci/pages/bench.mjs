@@ -1,7 +1,7 @@
 // Measures how soon the explorer shows the outcome of a changed run, and how long a page of 200,000 events takes to draw.
 
 import { writeFileSync } from "node:fs";
-import { cartwheel, close, explore, open, press, waitFor, work } from "./browser.mjs";
+import { cartwheel, close, explore, open, press, textOf, waitFor, work } from "./browser.mjs";
 
 /** @param {number[]} values */
 const median = (values) => values.sort((one, other) => one - other)[values.length >> 1];
@@ -19,7 +19,8 @@ for (let round = 0; round < 5; round += 1) {
   plain.push(await milliseconds(() => cartwheel("sim", "run", "shopping-cart", "--seed", "42")));
   await page.select("#fault", String(round));
   outcomes.push(await milliseconds(() => press(page, "x").then(() => waitFor(page, "#badges", "B "))));
-  diagrams.push(outcomes[round] + (await milliseconds(() => waitFor(page, "#status", "differ"))));
+  diagrams.push(outcomes[round] + (await milliseconds(() => page.waitForSelector("#diagram-b:not([hidden])"))));
+  console.log(`without fault ${round + 1}: ${await textOf(page, "#status")}`);
   await press(page, "u");
   await page.waitForSelector("#comparison[hidden]");
 }
@@ -28,7 +29,7 @@ for (const [name, times] of Object.entries({ outcome: outcomes, diagram: diagram
 }
 
 writeFileSync(`${work}/long.toml`, cartwheel("sim", "list", "--show", "shopping-cart").replace('duration = "30s"', 'duration = "42s"'));
-cartwheel("sim", "run", "long.toml", "--report", "long.html", "--trace", "long.jsonl");
+cartwheel("sim", "run", "long.toml", "--report", "long.html");
 const long = (await open(`file://${work}/long.html`)).page;
 const redraws = await long.evaluate(async () => {
   const times = [];
@@ -44,6 +45,7 @@ const redraws = await long.evaluate(async () => {
   }
   return times;
 });
+console.log(`redraws, in ms: ${redraws.map(Math.round).join(" ")}`);
 const size = await long.$eval("#why p", (it) => it.textContent);
 console.log(`redraw: median ${median(redraws).toFixed(0)} ms, at most ${Math.max(...redraws).toFixed(0)} ms; ${size}`);
 await close();

@@ -85,6 +85,21 @@ test("by keyboard, the fault is taken away, nothing is lost, and the saved run r
   assert.deepEqual(errors, []);
 });
 
+test("a changed run survives a reload, and a repeated change is named", async () => {
+  const { page, errors } = await open(await explore(...BUG));
+  await press(page, "x");
+  await waitFor(page, "#status", "first differ");
+  const results = await textOf(page, "#results");
+  await page.reload();
+  await waitFor(page, "#status", "first differ");
+  assert.equal(await textOf(page, "#results"), results);
+  await press(page, "x");
+  assert.match(await textOf(page, "#status"), /has this change already/);
+  await press(page, "u");
+  await page.waitForSelector("#comparison[hidden]");
+  assert.deepEqual(errors, []);
+});
+
 test("the explorer answers only its own page, and refuses changes that cannot be", async () => {
   const address = await explore(...BUG);
   const status = (url, headers) => new Promise((done) => get(url, { headers }, (response) => done(response.resume().statusCode)));

@@ -1,9 +1,9 @@
 //! Writes files completely or not at all, where the file system allows this.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File, Metadata, Permissions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::Path;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
@@ -70,6 +70,22 @@ pub fn write(path: &Path, text: &str) -> Result<(), String> {
         })
     });
     written.map_err(|error| cannot_write(path, &error))
+}
+
+/// Refuses an output that is the scenario file, under any of its names.
+pub fn protect_scenario<'a>(
+    scenario: &Path,
+    outputs: impl IntoIterator<Item = &'a PathBuf>,
+) -> Result<(), String> {
+    let identity =
+        |path: &Path| fs::metadata(path).ok().filter(Metadata::is_file).map(|it| (it.dev(), it.ino()));
+    let Some(input) = identity(scenario) else { return Ok(()) };
+    match outputs.into_iter().find(|path| identity(path) == Some(input)) {
+        Some(path) => {
+            Err(format!("{} is the scenario, and would be replaced; name another file", path.display()))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Reports a path that will not work for a plot, before the work begins.

@@ -88,6 +88,7 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
+    args.scenario.iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
     // The file is checked now, so that a wrong path is not reported only after hours of work.
     args.junit.as_deref().map_or(Ok(()), files::prepare)?;
     let mut corpus = args.corpus.as_deref().map(Corpus::load).transpose()?;

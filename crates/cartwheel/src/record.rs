@@ -14,7 +14,7 @@ use crate::output::print_progress;
 pub struct TraceArgs {
     /// Write a trace of all events to this file. This does not change the run.
     #[arg(long, value_name = "FILE")]
-    trace: Option<PathBuf>,
+    pub trace: Option<PathBuf>,
     /// The format of the trace. By default, the file name determines it: .jsonl, .json (chrome), .shiviz or .log (shiviz).
     #[arg(long, value_name = "FORMAT", requires = "trace", value_parser = formats())]
     trace_format: Option<Format>,

@@ -59,6 +59,7 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     let trace = args.trace.requested()?;
     let Some(path) = &args.scenario else { return Ok(flight::replay(args, trace)?) };
+    crate::files::protect_scenario(path, &args.trace.trace)?;
     let scenario = scenario::load(path)?;
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     let until = match args.until {

@@ -16,7 +16,7 @@ use crate::output::{CommandResult, print_line, print_progress, print_success, pr
 use crate::record::{Trace, TraceArgs, write_file};
 use crate::table::Table;
 use crate::why::{self, WhyArgs};
-use crate::{operations, scenario};
+use crate::{files, operations, scenario};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROGRESS_DELAY: Duration = Duration::from_secs(1);
@@ -84,16 +84,10 @@ pub struct OutputArgs {
 pub fn run(command: Command) -> CommandResult {
     match command {
         Command::Run { scenario, seed, output } => {
-            let is_input = |path: &&PathBuf| {
-                path.canonicalize().is_ok_and(|path| scenario.canonicalize().is_ok_and(|it| it == path))
-            };
-            if let Some(path) = output.report.iter().chain(&output.operations).find(is_input) {
-                return Err(format!(
-                    "{} is the scenario, and would be replaced; name another file",
-                    path.display()
-                )
-                .into());
-            }
+            files::protect_scenario(
+                &scenario,
+                output.report.iter().chain(&output.operations).chain(&output.trace.trace),
+            )?;
             let scenario = scenario::load(&scenario)?;
             let seed = seed.or(scenario.seed).unwrap_or(1);
             run_scenario(scenario, seed, &output)

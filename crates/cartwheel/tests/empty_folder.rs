@@ -40,6 +40,26 @@ fn built_in_scenarios_are_found_by_name_unless_there_is_such_a_file() {
     assert!(run_successfully(here, &["sim", "run", "tie-by-arrival"]).contains("changed"));
 }
 
+#[test]
+fn no_output_replaces_the_scenario() {
+    let directory = tempfile::tempdir().unwrap();
+    let here = directory.path();
+    let text = run_successfully(here, &["sim", "list", "--show", "tie-by-arrival"]);
+    std::fs::write(here.join("own.toml"), &text).unwrap();
+    std::fs::hard_link(here.join("own.toml"), here.join("link.jsonl")).unwrap();
+    for line in [
+        "sim run own.toml --report ./own.toml",
+        "sim run own.toml --trace own.toml --trace-format chrome",
+        "replay own.toml --trace link.jsonl",
+        "fuzz --scenario own.toml --seeds 1 --junit own.toml",
+    ] {
+        let output = cartwheel(here, &Vec::from_iter(line.split(' ')));
+        assert_eq!(output.status.code(), Some(2), "{line}");
+        assert!(String::from_utf8_lossy(&output.stderr).contains("is the scenario"), "{line}");
+        assert_eq!(std::fs::read_to_string(here.join("own.toml")).unwrap(), text, "{line}");
+    }
+}
+
 #[cfg(target_os = "linux")]
 #[test]
 fn a_result_that_cannot_be_written_is_an_error() {

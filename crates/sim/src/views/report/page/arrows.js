@@ -74,12 +74,13 @@ export function drawRibbons({ pen, axis, y }, messages, height) {
   const columns = Math.ceil(axis.width / COLUMN);
   const rows = new Map(y.flatMap((place) => (place ? [[place, { sent: new Uint32Array(columns), lost: new Uint32Array(columns) }]] : [])));
   const rowOf = y.map((place) => rows.get(place));
-  for (const { from, sent, fate } of messages) {
+  // The browser optimizes a small function much sooner than a loop in a large one.
+  messages.forEach(({ from, sent, fate }) => {
     const row = rowOf[from], column = (axis.x(sent) / COLUMN) | 0;
-    if (!row) continue;
+    if (!row) return;
     row.sent[column] += 1;
     if (fate === "lost" || fate === "unheard") row.lost[column] += 1;
-  }
+  });
   const most = Math.max(1, ...[...rows.values()].flatMap((row) => Math.max(...row.sent)));
   for (const [name, fill] of /** @type {const} */ ([["sent", colour("lane")], ["lost", hatching(pen)]])) {
     pen.beginPath();

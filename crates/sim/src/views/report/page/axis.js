@@ -16,17 +16,16 @@ export function axisOf(width, spans = state.spans) {
   const room = (width - LEFT - 8 - GAP * (spans.length - 1)) / weights.reduce((sum, weight) => sum + weight);
   let right = LEFT - GAP;
   const parts = spans.map((span, index) => ({ ...span, left: right + GAP, right: (right += GAP + weights[index] * room) }));
-  /** @param {number} value @param {["from", "to"] | ["left", "right"]} source @param {["from", "to"] | ["left", "right"]} target */
-  function convert(value, [low, high], [first, last]) {
-    let index = 0;
-    while (index + 1 < parts.length && value > parts[index][high]) index += 1;
-    const part = parts[index], before = parts[index - 1];
-    if (before && value < part[low]) return before[last] + ((value - before[high]) / (part[low] - before[high])) * (part[first] - before[last]);
-    return part[first] + ((value - part[low]) / (part[high] - part[low])) * (part[last] - part[first]);
-  }
-  /** @type {[["from", "to"], ["left", "right"]]} */
-  const [times, places] = [["from", "to"], ["left", "right"]];
-  return { width, parts, x: (time) => convert(time, times, places), time: (x) => convert(x, places, times) };
+  const times = parts.flatMap((part) => [part.from, part.to]), places = parts.flatMap((part) => [part.left, part.right]);
+  return { width, parts, x: (time) => interpolate(time, times, places), time: (x) => interpolate(x, places, times) };
+}
+
+/** Beyond the ends of `source`, its first or last piece goes on. @param {number} value @param {number[]} source @param {number[]} target */
+function interpolate(value, source, target) {
+  let high = 1;
+  while (high + 1 < source.length && value > source[high]) high += 1;
+  const low = high - 1;
+  return target[low] + ((value - source[low]) / (source[high] - source[low])) * (target[high] - target[low]);
 }
 
 /**

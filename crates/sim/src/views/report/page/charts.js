@@ -31,8 +31,11 @@ function chart(title, caption, top, shares, hatched = []) {
   hatched.forEach((share, index) => share && pen.fillRect(LEFT + index * bar, CHART - 1, bar - 1, -Math.max(4, share * (CHART - 3))));
 }
 
-/** @param {number[]} values @param {number} share */
-const quantile = (values, share) => Float64Array.from(values).sort()[Math.ceil(values.length * share) - 1] ?? 0;
+/** @param {number[]} values */
+const sorted = (values) => new Float64Array(values).sort();
+
+/** @param {Float64Array} ascending @param {number} share */
+const quantile = (ascending, share) => ascending[Math.ceil(ascending.length * share) - 1] ?? 0;
 
 /** Returns the most siblings on any node over time, of the chosen key or of all. @param {Run} run */
 function siblingsOverTime(run) {
@@ -53,11 +56,11 @@ export function drawCharts() {
     if (bin && ok === 1) bin.took.push(ended - began);
     else if (bin && ok === 0) bin.failed += 1;
   }
-  const took = bins.flatMap((bin) => bin.took), failed = bins.reduce((sum, bin) => sum + bin.failed, 0);
+  const took = sorted(/** @type {number[]} */ ([]).concat(...bins.map((bin) => bin.took))), failed = bins.reduce((sum, bin) => sum + bin.failed, 0);
   const most = Math.max(1, ...bins.map((bin) => bin.took.length + bin.failed));
   const results = `${counted(took.length + failed, "result")}${state.key && ` for ${state.key}`} ${where}; ${failed} failed (hatched)`;
   chart("Requests", results, String(most), bins.map((bin) => (bin.took.length + bin.failed) / most), bins.map((bin) => bin.failed / most));
-  const slow = bins.map((bin) => quantile(bin.took, 0.99)), slowest = Math.max(1e3, ...slow);
+  const slow = bins.map((bin) => quantile(sorted(bin.took), 0.99)), slowest = Math.max(1e3, ...slow);
   const latency = took.length ? `p99, logarithmic; median ${duration(quantile(took, 0.5))} and p99 ${duration(quantile(took, 0.99))} ${where}` : `none ${where}`;
   chart("Latency", latency, duration(slowest), slow.map((us) => Math.log(Math.max(1, us / 100)) / Math.log(slowest / 100)));
   /** @param {string} title @param {string} caption @param {number[][]} points */

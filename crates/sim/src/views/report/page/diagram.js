@@ -17,9 +17,10 @@ export const sheets = [];
 
 /** @param {Run} run */
 function messagesInView({ shown }) {
-  const { from, to } = inView(), sentAt = (/** @type {Message} */ it) => it.sent;
-  const near = shown.messages.slice(lowerBound(shown.messages, from - shown.longest, sentAt), lowerBound(shown.messages, to, sentAt));
-  if (state.spans.length === 1) return near.filter((it) => it.heard >= from);
+  const { from, to } = inView();
+  const [early, first, end] = [from - shown.longest, from, to].map((time) => lowerBound(shown.messages, time, (it) => it.sent));
+  const near = shown.messages.slice(first, end);
+  if (state.spans.length === 1) return shown.messages.slice(early, first).filter((it) => it.heard >= from).concat(near);
   /** @param {number} time */
   const isIn = (time) => state.spans.some((span) => span.from <= time && time <= span.to);
   return near.filter((it) => isIn(it.sent) && isIn(it.heard));

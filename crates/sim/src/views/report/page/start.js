@@ -35,7 +35,7 @@ function writeAddress() {
     const event = state.chosen?.run === state.runs[0] ? state.chosen.step.seq : "";
     const view = { key: state.key, event, at: Math.round((from + to) / 2) / 1e6, width: Math.round(to - from) / 1e6 };
     const parts = Object.entries({ ...(state.spans.length > 1 && state.sentence >= 0 ? { why: state.sentence + 1 } : view), theme });
-    history.replaceState(null, "", `#${new URLSearchParams(parts.filter(([, value]) => value).map(([name, value]) => [name, String(value)]))}`);
+    history.replaceState(history.state, "", `#${new URLSearchParams(parts.filter(([, value]) => value).map(([name, value]) => [name, String(value)]))}`);
   }, 200);
 }
 

@@ -19,6 +19,19 @@ export const faultAt = (x, y) => placed.find((it) => it.left - 5 <= x && x <= it
 /** @param {Run} run @param {Fault} fault */
 const hasFault = (run, fault) => run.faults.some((it) => it.at === fault.at && it.name === fault.name);
 
+/** @type {{shown?: Run["shown"], scale?: number, counts: Uint32Array}} */
+let traffic = { counts: new Uint32Array() };
+
+/** Counts the messages in each column. Zooming does not change them. @param {Run} run @param {ReturnType<typeof stripAxis>} axis */
+function trafficOf({ shown, begin, end }, axis) {
+  const scale = (axis.x(end) - LEFT) / (end - begin);
+  if (traffic.shown !== shown || traffic.scale !== scale) {
+    traffic = { shown, scale, counts: new Uint32Array(Math.ceil(axis.width / 3) + 1) };
+    shown.messages.forEach(({ sent }) => (traffic.counts[((LEFT + (sent - begin) * scale) / 3) | 0] += 1));
+  }
+  return traffic.counts;
+}
+
 export function drawStrip() {
   const [original, other] = state.runs, axis = stripAxis();
   const added = (other?.faults ?? []).filter((fault) => !hasFault(original, fault)).map((fault) => ({ run: other, fault }));
@@ -45,9 +58,7 @@ export function drawStrip() {
     const name = nameOf(run, fault), isChosen = state.chosen?.run === run && state.chosen.step.seq === fault.seq;
     if (hasName) write(pen, name, left + 8, y + 7.5, { name: isChosen ? "mark" : name === fault.name ? "ink" : "other" });
   }
-  const counts = new Uint32Array(Math.ceil(axis.width / 3) + 1), scale = (axis.x(original.end) - LEFT) / (original.end - original.begin);
-  for (const message of original.shown.messages) counts[((LEFT + (message.sent - original.begin) * scale) / 3) | 0] += 1;
-  const most = Math.max(1, ...counts);
+  const counts = trafficOf(original, axis), most = Math.max(1, ...counts);
   counts.forEach((count, column) => count && box(pen, "lane", 0.7, column * 3, height - 2, 3, -Math.max(1, (count / most) * TRAFFIC)));
   if (placed.length) write(pen, "faults", 16, 11, { name: "faint" });
   write(pen, "traffic", 16, top + TRAFFIC / 2, { name: "faint" });

@@ -64,6 +64,8 @@ export function startExplorer(given) {
     element("div", { id: "comparison", hidden: "" }, element("div", { id: "results" }),
       row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Ask ${SEEDS} seeds`))),
   );
+  // The browser keeps the state of its history across a reload.
+  if (history.state?.changes?.length) apply(history.state.changes);
   if (!run.cause) return;
   showWhy("Other seeds are being asked, with and without each fault…");
   ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
@@ -88,9 +90,10 @@ export function showWhatIf() {
 /** @param {(fault: number) => Change} change */
 function changeFault(change) {
   showWhatIf();
-  if (!explorer?.faults.length) return;
-  const fault = Number(field("fault").value);
-  apply([...changes.filter((it) => !("fault" in it && it.fault === fault)), change(fault)]);
+  if (!explorer?.faults.length) return say("This run has no faults. Press N to add one.");
+  const fault = Number(field("fault").value), next = change(fault);
+  if (changes.some((it) => JSON.stringify(it) === JSON.stringify(next))) return say("B has this change already. Choose another fault, or press U to undo.");
+  apply([...changes.filter((it) => !("fault" in it && it.fault === fault)), next]);
 }
 
 export const takeAway = () => changeFault((fault) => ({ kind: "remove", fault }));
@@ -120,6 +123,7 @@ async function apply(next) {
     const outcome = next.length ? await ask("outcome", { changes: next }) : undefined;
     if (own !== round) return;
     [changes, state.runs, state.firstDifference] = [next, [original], -1];
+    history.replaceState({ changes }, "");
     if (state.chosen?.run !== original) state.chosen = undefined;
     showOutcome(outcome);
     say(outcome ? "The events of B are on their way…" : "");
