@@ -14,7 +14,7 @@ use cartwheel_sim::cause::{Cause, Effort, explain, with_listed_faults};
 use cartwheel_sim::report::page::{Page, PageHead, events_json};
 use cartwheel_sim::report::{Counter, percent};
 use cartwheel_sim::trace::fault_name;
-use cartwheel_sim::{BUILD, Report, Scenario, run as simulate, run_recorded, run_watched};
+use cartwheel_sim::{BUILD, Observers, Report, Scenario, run as simulate, run_observed, run_recorded};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -73,7 +73,11 @@ pub fn run(args: Args) -> CommandResult {
         return Err(format!("--save {}: this is a file; allowed: a directory", args.save.display()).into());
     }
     let listener = server::bind(args.port)?;
-    let report = with_progress(&scenario, |now_ns| run_watched(&scenario, seed, now_ns));
+    let report = with_progress(&scenario, |now_ns| {
+        let mut observers = Observers::default();
+        observers.now_ns = Some(now_ns);
+        run_observed(&scenario, seed, observers)
+    });
     check_size(&report)?;
     let (listed, (_, recording)) = std::thread::scope(|scope| {
         let listed = scope.spawn(|| with_listed_faults(&scenario, seed));

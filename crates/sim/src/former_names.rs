@@ -2,6 +2,7 @@
 //! code uses the present names.
 
 use std::io::{self, Write};
+use std::sync::atomic::AtomicU64;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{NodeId, RequestId};
@@ -15,40 +16,100 @@ use crate::scenario::{Promise, VisitSpec};
 use crate::streams::SplitMix64;
 use crate::trace::{MergedTrace, Recording, TraceFilter, TraceMerger};
 use crate::workload::{Clients, NextStep, OutgoingRequest, Truth, WriteSet};
+use crate::{NodeEvent, Observers, Report, Scenario, run_observed};
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `KeptScenario`")]
 pub type Kept = KeptScenario;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `PageHead`")]
 pub type Head = PageHead;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `SplitMix64`")]
 pub type Mixer = SplitMix64;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `TraceFilter`")]
 pub type Shown = TraceFilter;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `MergedTrace`")]
 pub type Testimony = MergedTrace;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `TraceMerger`")]
 pub type Witness = TraceMerger;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `OutgoingRequest`")]
 pub type Ask = OutgoingRequest;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `NextStep`")]
 pub use crate::workload::NextStep as Next;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `WriteSet`")]
 pub type Places = WriteSet;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `PendingMessage`")]
 pub type UnderWay = PendingMessage;
 
+#[doc(hidden)]
 #[deprecated(note = "renamed to `HomeHints`")]
 pub type HintsFor = HomeHints;
 
+#[doc(hidden)]
+#[deprecated(note = "renamed to `NodeEvent`")]
+pub use crate::NodeEvent as Lived;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `TimelineEntry`")]
+pub type Moment = crate::TimelineEntry;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `VisitAction`")]
+pub use crate::scenario::VisitAction as Deed;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `Violations`")]
+pub type Broken = crate::report::Violations;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `FailurePolicy`")]
+pub use crate::fuzz::FailurePolicy as OnFailure;
+
+/// The name `Shown` had two meanings, so one of them needs a module.
+pub mod museum {
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `PlantedBugResult`")]
+    pub type Shown = crate::museum::PlantedBugResult;
+}
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `SearchResult`")]
+pub type Found = crate::museum::SearchResult;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `ShrinkResult`")]
+pub type Shrunk = crate::shrink::ShrinkResult;
+
+#[doc(hidden)]
+#[deprecated(note = "use `run_observed` with `Observers::now_ns`")]
+pub fn run_watched(scenario: &Scenario, seed: u64, now_ns: &AtomicU64) -> Report {
+    run_observed(scenario, seed, Observers { now_ns: Some(now_ns), ..Observers::default() })
+}
+
+#[doc(hidden)]
+#[deprecated(note = "use `run_observed` with `Observers::on_node_event`")]
+pub fn run_heard(scenario: &Scenario, seed: u64, listener: &mut dyn FnMut(NodeEvent<'_>)) -> Report {
+    run_observed(scenario, seed, Observers { on_node_event: Some(listener), ..Observers::default() })
+}
+
+#[doc(hidden)]
 #[deprecated(note = "renamed to `write_with_head`")]
 pub fn write_under(
     title: &str,
@@ -60,6 +121,7 @@ pub fn write_under(
 }
 
 impl Promise {
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `applies_under`")]
     pub fn is_made(self, policy: Policy) -> bool {
         self.applies_under(policy)
@@ -67,26 +129,31 @@ impl Promise {
 }
 
 impl TraceMerger {
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `add_start`")]
     pub fn starts(&mut self, at_ns: u64, node: NodeId, text: String) {
         self.add_start(at_ns, node, text);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `add_end`")]
     pub fn ends(&mut self, at_ns: u64, node: NodeId, text: String) {
         self.add_end(at_ns, node, text);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `add_hints`")]
     pub fn owes(&mut self, at_ns: u64, node: NodeId, hints: u32) {
         self.add_hints(at_ns, node, hints);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `add_input`")]
     pub fn hears(&mut self, at_ns: u64, node: NodeId, input: &Input) {
         self.add_input(at_ns, node, input);
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `add_output`")]
     pub fn wants(&mut self, at_ns: u64, node: NodeId, output: &Output) {
         self.add_output(at_ns, node, output);
@@ -94,6 +161,7 @@ impl TraceMerger {
 }
 
 impl Clients {
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `on_response`")]
     pub fn answered(
         &mut self,
@@ -105,16 +173,19 @@ impl Clients {
         self.on_response(client, now_ns, result, reached)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `on_crash`")]
     pub fn crashed(&mut self, client: usize) -> u64 {
         self.on_crash(client)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `waiting_since`")]
     pub fn began(&self, client: usize) -> Option<u64> {
         self.waiting_since(client)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `visits`")]
     pub fn made(&self) -> Vec<VisitSpec> {
         self.visits()
@@ -122,11 +193,13 @@ impl Clients {
 }
 
 impl Truth {
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `write_at`")]
     pub fn beside(&self, other: WriteId, place: usize) -> Option<WriteId> {
         self.write_at(other, place)
     }
 
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `set_request`")]
     pub fn carried(&mut self, id: WriteId, request: RequestId) {
         self.set_request(id, request);

@@ -17,7 +17,8 @@
 //! # Ok::<(), cartwheel_sim::ScenarioError>(())
 //! ```
 //!
-//! [`run`] takes a [`Scenario`] and a seed, and returns a [`Report`]. The crate has three parts:
+//! [`run`] takes a [`Scenario`] and a seed, and returns a [`Report`]. [`run_observed`] also passes what happens to
+//! [`Observers`]. The crate has three parts:
 //!
 //! - `scenario` reads, writes and checks scenario files. It uses neither of the other parts.
 //! - `simulator` runs the unchanged protocol core of the production node on simulated networks, disks and clocks, while
@@ -27,18 +28,22 @@
 //!   [`replay`](mod@replay).
 
 mod former_names;
+mod node_index;
 #[warn(missing_docs)]
 pub mod scenario;
 mod simulator;
 mod views;
 
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Lived, Moment, run_heard, run_watched};
 pub use scenario::{Promise, Scenario, ScenarioError, latency};
 #[doc(hidden)]
 pub use simulator::application;
 pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
 pub use simulator::{NodeEvent, Observers};
 pub use simulator::{nemesis, streams, workload};
-pub use simulator::{replay, run, run_and_spell_out, run_heard, run_observed, run_recorded, run_watched};
+pub use simulator::{replay, run, run_and_spell_out, run_observed, run_recorded};
 #[doc(hidden)]
 pub use views::cause;
 pub use views::operations::{OperationRow, Staleness};
@@ -49,9 +54,3 @@ pub use views::{replay, report, trace};
 /// The version of this build, such as `0.1.0 (91872ac5d2)`. A seed gives the same run only in the same build. Only a
 /// release build from a git repository names its commit.
 pub const BUILD: &str = env!("CARTWHEEL_BUILD");
-
-#[deprecated(note = "renamed to `NodeEvent`")]
-pub use self::NodeEvent as Lived;
-
-#[deprecated(note = "renamed to `TimelineEntry`")]
-pub type Moment = TimelineEntry;

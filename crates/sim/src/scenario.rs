@@ -23,6 +23,9 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::read_policy::{CustomReadPolicy, ReadPolicy};
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use crate::former_names::Deed;
+
 pub use application::AppVisit;
 pub use counter::Counter;
 pub use expect::ExpectSpec;
@@ -40,9 +43,6 @@ pub use visits::{CrashSpec, RequestSpec, VisitAction, VisitSpec};
 pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
-
-#[deprecated(note = "renamed to `VisitAction`")]
-pub use self::VisitAction as Deed;
 
 /// Each field is a key or a section of a scenario file. [`Self::load`] reads such a file, and checks its values.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -272,7 +272,7 @@ pub enum ReadPolicySpec {
 impl ClusterSpec {
     /// Returns a cluster with this many nodes, and default values for all other settings.
     pub fn of(nodes: u32) -> Self {
-        cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("everything else has a default")
+        cartwheel_toml::parse(&format!("nodes = {nodes}")).expect("all settings except `nodes` have defaults")
     }
 
     /// Returns whether all homes of a key end with the same state. Both anti-entropy and read repair achieve this.

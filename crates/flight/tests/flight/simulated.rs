@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::{NodeEvent, Scenario, run_heard};
+use cartwheel_sim::{NodeEvent, Observers, Scenario, run_observed};
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits { bytes_max: 1 << 40, free_min: 0 };
@@ -43,7 +43,7 @@ pub fn record_simulation(
     let dir = tempfile::tempdir().expect("a directory");
     let mut recorders: BTreeMap<u32, (Recorder, u64)> = BTreeMap::new();
     let mut inputs = 0;
-    run_heard(scenario, seed, &mut |event| match event {
+    let mut record = |event: NodeEvent<'_>| match event {
         NodeEvent::Born { node, config, boot, now, outputs, next } => {
             // Dropping the recorder of the previous boot writes its remaining inputs.
             recorders.remove(&node);
@@ -70,7 +70,10 @@ pub fn record_simulation(
                 recorders.values_mut().for_each(|(recorder, input_count)| write_out(recorder, *input_count));
             }
         }
-    });
+    };
+    let mut observers = Observers::default();
+    observers.on_node_event = Some(&mut record);
+    run_observed(scenario, seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }
 }

@@ -11,6 +11,7 @@ use cartwheel_core::membership::Share;
 use cartwheel_core::ring::{HOMES_MAX, PREFERENCE_LIST_MAX, Partition, Ring, RingEpoch, RingError};
 
 use super::{ClusterSpec, Scenario};
+use crate::node_index::NodeIndex;
 
 impl Scenario {
     pub(crate) fn first_ring(&self) -> Result<Ring, RingError> {
@@ -103,7 +104,7 @@ fn owners(nodes: u32, partitions: u32) -> Vec<NodeId> {
         let group = (0..groups).find(|group| group * rounds / groups == round);
         let left_out =
             group.map_or(0..0, |group| group * group_size..((group + 1) * group_size).min(surplus));
-        (0..nodes).filter(move |node| !left_out.contains(node)).map(|node| NodeId(u64::from(node) + 1))
+        (0..nodes).filter(move |node| !left_out.contains(node)).map(|node| NodeIndex::new(node).id())
     };
     (0..rounds).flat_map(nodes_of).collect()
 }

@@ -11,8 +11,9 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 use self::message_role::Role;
 use self::outages::LinkOutages;
 pub(super) use self::pending_requests::PendingRequests;
+use crate::node_index::NodeIndex;
 use crate::scenario::{Latency, NetworkSpec, Sites};
-use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
+use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
 use crate::simulator::streams::Streams;
 use crate::views::trace::size;
 
@@ -28,9 +29,9 @@ pub struct Network {
     nodes: usize,
     /// For each link, the time at which it has transmitted all messages that were sent on it.
     free_at_ns: Vec<u64>,
-    faults: BTreeMap<(u32, u32), Vec<LinkFault>>,
+    faults: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkFault>>,
     /// The last time at which a fault of the link began or ended.
-    changed_ns: BTreeMap<(u32, u32), u64>,
+    changed_ns: BTreeMap<(NodeIndex, NodeIndex), u64>,
     /// Random loss, duplication, reordering and queueing have ended for good.
     is_healed: bool,
     pub outages: LinkOutages,
@@ -78,14 +79,14 @@ impl Network {
     pub fn send(
         &mut self,
         now_ns: u64,
-        (from, to): (u32, u32),
+        (from, to): (NodeIndex, NodeIndex),
         message: &Message,
     ) -> impl Iterator<Item = u64> + use<> {
         self.sent += 1;
         let mut draws = self.seed(now_ns, (from, to), message).draws();
         // The same numbers are drawn with and without faults, so that they depend on the message alone.
         let (latency, distance) =
-            (self.latency_of(message), self.sites.between_nodes(from as usize, to as usize));
+            (self.latency_of(message), self.sites.between_nodes(from.position(), to.position()));
         let first = latency.sample_with(distance, &mut draws);
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_doubled = draws.happens(self.spec.duplication.chance());
@@ -128,23 +129,25 @@ impl Network {
     }
 
     /// Returns whether a request of `client` to `node` is lost now, and whether a response is.
-    pub fn cuts_off(&self, client: usize, node: u32) -> [bool; 2] {
-        let Some(neighbour) = self.sites.neighbour(client).map(|node| node as u32) else { return [false; 2] };
+    pub fn cuts_off(&self, client: usize, node: NodeIndex) -> [bool; 2] {
+        let Some(neighbour) = self.sites.neighbour(client).map(NodeIndex::from_position) else {
+            return [false; 2];
+        };
         [(neighbour, node), (node, neighbour)]
             .map(|link| self.faults.get(&link).is_some_and(|faults| faults.contains(&LinkFault::Cut)))
     }
 
     /// Queues a message on a link with limited bandwidth. The function returns the time until it is transmitted, in
     /// nanoseconds.
-    fn transmit(&mut self, now_ns: u64, (from, to): (u32, u32), bytes: u64) -> u64 {
-        let free_at_ns = &mut self.free_at_ns[from as usize * self.nodes + to as usize];
+    fn transmit(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), bytes: u64) -> u64 {
+        let free_at_ns = &mut self.free_at_ns[from.position() * self.nodes + to.position()];
         let transmission_ns = bytes.saturating_mul(1_000_000_000) / (self.spec.bandwidth_kib * 1_024);
         *free_at_ns = (*free_at_ns).max(now_ns).saturating_add(transmission_ns);
         *free_at_ns - now_ns
     }
 
     /// The seed of a reply is derived from that of its request.
-    fn seed(&mut self, now_ns: u64, (from, to): (u32, u32), message: &Message) -> EventSeed {
+    fn seed(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), message: &Message) -> EventSeed {
         let (kind, role) = message_role::classify(message);
         let (request, subject) = match role {
             Role::Request(_, subject) => (None, subject),
@@ -162,14 +165,14 @@ impl Network {
         seed
     }
 
-    pub fn add_fault(&mut self, now_ns: u64, from: u32, to: u32, fault: LinkFault) {
+    pub fn add_fault(&mut self, now_ns: u64, from: NodeIndex, to: NodeIndex, fault: LinkFault) {
         self.faults.entry((from, to)).or_default().push(fault);
         self.outages.begin(now_ns, (from, to), fault);
         self.changed_ns.insert((from, to), now_ns);
     }
 
     /// If the link has several equal faults, only one is removed.
-    pub fn remove_fault(&mut self, now_ns: u64, from: u32, to: u32, fault: LinkFault) {
+    pub fn remove_fault(&mut self, now_ns: u64, from: NodeIndex, to: NodeIndex, fault: LinkFault) {
         let Some(faults) = self.faults.get_mut(&(from, to)) else { return };
         if let Some(at) = faults.iter().position(|other| *other == fault) {
             faults.remove(at);
@@ -191,7 +194,7 @@ impl Network {
     }
 
     /// Returns the time since which the link `from` → `to` has had no faults, or `None` if it has one now.
-    pub fn clear_since(&self, from: u32, to: u32) -> Option<u64> {
+    pub fn clear_since(&self, from: NodeIndex, to: NodeIndex) -> Option<u64> {
         let is_clear = !self.faults.contains_key(&(from, to));
         is_clear.then(|| self.changed_ns.get(&(from, to)).copied().unwrap_or(0))
     }
@@ -234,6 +237,9 @@ mod tests {
     use cartwheel_core::id::OpId;
     use cartwheel_core::message::LivenessMessage;
 
+    const A: NodeIndex = NodeIndex::new(0);
+    const B: NodeIndex = NodeIndex::new(1);
+
     const PING: Message = Message::Liveness(LivenessMessage::Ping);
     const ACK: Message = Message::Replica(ReplicaMessage::WriteReply { op: OpId(1), result: Ok(()) });
 
@@ -248,35 +254,35 @@ mod tests {
     }
 
     fn delays_ms(network: &mut Network, message: &Message) -> Vec<u64> {
-        network.send(0, (0, 1), message).map(|ns| ns / 1_000_000).collect()
+        network.send(0, (A, B), message).map(|ns| ns / 1_000_000).collect()
     }
 
     #[test]
     fn each_fault_affects_one_direction_only() {
         let mut network = network(0.0);
-        network.add_fault(5, 0, 1, LinkFault::AcksDropped);
+        network.add_fault(5, A, B, LinkFault::AcksDropped);
         assert_eq!((delays_ms(&mut network, &PING), delays_ms(&mut network, &ACK)), (vec![1], vec![]));
-        assert_eq!((network.clear_since(0, 1), network.clear_since(1, 0)), (None, Some(0)));
-        network.add_fault(6, 0, 1, LinkFault::Slow(20));
+        assert_eq!((network.clear_since(A, B), network.clear_since(B, A)), (None, Some(0)));
+        network.add_fault(6, A, B, LinkFault::Slow(20));
         assert_eq!(delays_ms(&mut network, &PING), [20]);
-        network.add_fault(7, 0, 1, LinkFault::Cut);
+        network.add_fault(7, A, B, LinkFault::Cut);
         assert_eq!(delays_ms(&mut network, &PING), [] as [u64; 0]);
         for fault in [LinkFault::AcksDropped, LinkFault::Cut, LinkFault::Slow(20)] {
-            network.remove_fault(8, 0, 1, fault);
+            network.remove_fault(8, A, B, fault);
         }
         assert_eq!(delays_ms(&mut network, &ACK), [1]);
-        assert_eq!(network.clear_since(0, 1), Some(8));
+        assert_eq!(network.clear_since(A, B), Some(8));
     }
 
     #[test]
     fn a_link_that_is_cut_twice_stays_cut_until_both_cuts_end() {
         let mut network = network(0.0);
-        network.add_fault(1, 0, 1, LinkFault::Cut);
-        network.add_fault(1, 0, 1, LinkFault::Cut);
-        network.remove_fault(2, 0, 1, LinkFault::Cut);
-        assert_eq!(network.clear_since(0, 1), None);
+        network.add_fault(1, A, B, LinkFault::Cut);
+        network.add_fault(1, A, B, LinkFault::Cut);
+        network.remove_fault(2, A, B, LinkFault::Cut);
+        assert_eq!(network.clear_since(A, B), None);
         network.heal(3);
-        assert_eq!(network.clear_since(0, 1), Some(3));
+        assert_eq!(network.clear_since(A, B), Some(3));
     }
 
     #[test]

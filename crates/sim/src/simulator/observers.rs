@@ -1,11 +1,23 @@
-//! Runs a scenario, and passes what happens to the program as it comes.
+//! Passes what happens in a run to the program as it comes. Nothing in this module changes the run.
+
+pub(super) mod meter;
+pub(super) mod recorder;
+pub(super) mod snapshot;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::Simulator;
+use cartwheel_core::time::{Instant, Now};
+use cartwheel_core::{Boot, Config, Input, Output};
+
+use self::recorder::Recorder;
+use super::agenda::{Agenda, Event};
+use super::faults::Faults;
+use super::network::Network;
+use super::nodes::Nodes;
+use super::workload::{Clients, FinishedRequest};
+use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
-use crate::views::operations::OperationRow;
-use crate::views::report::Report;
+use crate::views::operations::{OperationRow, Staleness};
 use crate::views::trace::Recording;
 
 /// No observer changes a run. Start with `default()`, and set the fields that you need.
@@ -22,43 +34,121 @@ pub struct Observers<'a> {
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
     /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
     pub wants_whole_recording: bool,
+    /// This gets every input of every node, with its outputs.
+    pub on_node_event: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
+    /// This gets the [explicit scenario](crate::run_and_spell_out) at the end. Its memory grows with the run.
+    pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
 }
 
-impl Observers<'_> {
+/// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
+#[derive(Clone, Copy, Debug)]
+pub enum NodeEvent<'a> {
+    /// This is the first event after each start of the node.
+    Born {
+        node: u32,
+        config: &'a Config,
+        boot: &'a Boot,
+        now: Now,
+        outputs: &'a [Output],
+        next: Option<Instant>,
+    },
+    /// The input can be a message, a request, a result of the store, or a timeout.
+    Heard { node: u32, now: Now, input: &'a Input, outputs: &'a [Output], next: Option<Instant> },
+}
+
+/// The observers of a run, with the recording that they have not got yet.
+pub(crate) struct Audience<'a> {
+    observers: Observers<'a>,
+    recorder: Option<Box<Recorder>>,
+}
+
+impl<'a> Audience<'a> {
+    pub fn new(observers: Observers<'a>, scenario: &Scenario, nodes: &Nodes, clients: &Clients) -> Self {
+        let recorder = observers.on_recording.is_some().then(|| {
+            let ring = nodes.latest_ring().with_founding_n(scenario.cluster.n);
+            Box::new(Recorder::new(nodes.count() as u32, clients.clients() as u32, (ring, nodes.rings.n)))
+        });
+        Self { observers, recorder }
+    }
+
+    pub fn recorder(&mut self) -> Option<&mut Recorder> {
+        self.recorder.as_deref_mut()
+    }
+
+    pub fn node_listener(&mut self) -> Option<&mut (dyn FnMut(NodeEvent<'_>) + 'a)> {
+        self.observers.on_node_event.as_deref_mut()
+    }
+
     /// Returns whether the run goes on.
-    pub(super) fn note_progress(&self, now_ns: u64) -> bool {
-        self.now_ns.inspect(|it| it.store(now_ns, Ordering::Relaxed));
-        !self.is_stopped.is_some_and(|it| it.load(Ordering::Relaxed))
-    }
-}
-
-/// Runs `scenario` like [`run`](super::run), and calls the observers.
-pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
-    let mut simulator = Simulator::observed(scenario, seed, observers).run();
-    simulator.pass_last_part_on();
-    simulator.report()
-}
-
-impl<'a> Simulator<'a> {
-    pub(super) fn observed(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
-        let is_recorded = observers.on_recording.is_some();
-        let simulator = Self { observers, ..Self::new(scenario, seed) };
-        if is_recorded { simulator.recorded() } else { simulator }
+    pub fn note_progress(&self, now_ns: u64) -> bool {
+        self.observers.now_ns.inspect(|it| it.store(now_ns, Ordering::Relaxed));
+        !self.observers.is_stopped.is_some_and(|it| it.load(Ordering::Relaxed))
     }
 
-    pub(super) fn pass_last_part_on(&mut self) {
-        let recording = self.finish_recording();
+    pub fn pass_operation_on(
+        &mut self,
+        now_ns: u64,
+        clients: &Clients,
+        network: &Network,
+        request: &FinishedRequest,
+        staleness: Option<Staleness>,
+    ) {
+        let Some(on_operation) = &mut self.observers.on_operation else { return };
+        let FinishedRequest {
+            client, node, key, kind, start_ns, latency_us, attempts, outcome, write, ..
+        } = *request;
+        let shown = request.answer.as_ref().map(|answer| &answer.siblings);
+        on_operation(&OperationRow {
+            client: client as u32 + 1,
+            zone: network.sites.zone_of_client(client),
+            node: NodeIndex::from_position(node).number(),
+            key: clients.key_name(key),
+            kind,
+            start_us: start_ns / 1_000,
+            end_us: now_ns / 1_000,
+            latency_us,
+            attempts,
+            outcome,
+            write,
+            versions: shown.map(|shown| shown.versions().len() as u32),
+            returned: shown.iter().flat_map(|shown| clients.truth().of_siblings(shown)).collect(),
+            staleness,
+        });
+    }
+
+    /// Call this before the first event of a moment, so that no part ends within one.
+    pub fn pass_recording_on(&mut self, now_ns: u64) {
+        if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
+            && !self.observers.wants_whole_recording
+        {
+            on_recording(recorder.take_part(now_ns));
+        }
+    }
+
+    pub fn pass_last_part_on(&mut self, agenda: &Agenda, end_ns: u64) {
+        let recording = self.finish_recording(agenda, end_ns);
         if let Some(on_recording) = &mut self.observers.on_recording {
             on_recording(recording);
         }
     }
 
-    /// Call this before the first event of a moment, so that no part ends within one.
-    pub(super) fn pass_recording_on(&mut self) {
-        if let (Some(on_recording), Some(recorder)) = (&mut self.observers.on_recording, &mut self.recorder)
-            && !self.observers.wants_whole_recording
-        {
-            on_recording(recorder.take_part(self.now));
+    pub fn finish_recording(&mut self, agenda: &Agenda, end_ns: u64) -> Recording {
+        let Some(mut recorder) = self.recorder.take() else { return Recording::default() };
+        for (due_ns, event) in agenda.iter() {
+            match event {
+                Event::Request { request, .. } => recorder.set_request_due(request.call, due_ns),
+                Event::Response { call, .. } => recorder.set_response_due(*call, due_ns),
+                _ => {}
+            }
         }
+        recorder.finish(end_ns)
+    }
+
+    pub fn pass_scenario_on(&mut self, scenario: &Scenario, seed: u64, clients: &Clients, faults: &Faults) {
+        let Some(on_scenario) = &mut self.observers.on_explicit_scenario else { return };
+        let (visit, fault) = (clients.visits(), faults.spelled_out(scenario));
+        let mut explicit = Scenario { seed: Some(seed), visit, fault, nemesis: None, ..scenario.clone() };
+        explicit.workload.requests.listed = clients.unusual_visits();
+        on_scenario(explicit);
     }
 }

@@ -79,9 +79,10 @@ use self::ring_steps::RingStepOracle;
 use self::saved_state::SavedStateOracle;
 use self::siblings::SiblingOracle;
 use self::version_drops::VersionDrops;
+use crate::node_index::NodeIndex;
 use crate::scenario::{Promise, Scenario};
-use crate::simulator::disk::Loss;
 use crate::simulator::lookup::Lookup;
+use crate::simulator::nodes::disk::Loss;
 use crate::views::words::{join, seconds};
 
 const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
@@ -154,15 +155,15 @@ impl Oracle {
         &self.known.reaped_tombstones
     }
 
-    pub fn on_start(&mut self, node: u32, start: NodeStart) {
-        self.dots.on_start(node + 1, start);
-        self.once_per_request.on_start(node + 1);
+    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
+        self.dots.on_start(node, start);
+        self.once_per_request.on_start(node);
         self.ring_converge.on_start(start.store);
     }
 
     /// The disk of `node` is already in its state after the power cut.
-    pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
-        let id = name(node);
+    pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        let id = node.id();
         self.node_outages.on_stop(snapshot.at_ns, node);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
@@ -175,35 +176,35 @@ impl Oracle {
         self.check_trees(snapshot, node, "after a crash");
     }
 
-    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
-        self.known.losses.on_disk_lost(snapshot.at_ns, name(node));
-        self.regular_reads.on_copy_lost(name(node), None);
-        self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&name(node)));
-        if !self.starting_over.remove(&name(node)) {
+    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.known.losses.on_disk_lost(snapshot.at_ns, node.id());
+        self.regular_reads.on_copy_lost(node.id(), None);
+        self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
+        if !self.starting_over.remove(&node.id()) {
             self.new_losses.push(None);
         }
-        self.recovery.on_disk_lost(snapshot, name(node));
-        self.outdated_disks.remove(&name(node));
-        self.listing.on_disk_changed(snapshot, name(node));
+        self.recovery.on_disk_lost(snapshot, node.id());
+        self.outdated_disks.remove(&node.id());
+        self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after the disk was wiped");
     }
 
-    pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
+    pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.on_disk_lost(snapshot, node);
         self.overlap.on_disk_restored();
-        self.recovery.on_disk_restored(name(node));
-        self.outdated_disks.insert(name(node));
+        self.recovery.on_disk_restored(node.id());
+        self.outdated_disks.insert(node.id());
     }
 
     /// The store of `node` has detected that it lacks data, and continues with a new store id.
-    pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
-        self.known.losses.on_disk_damaged(name(node));
-        self.recovery.on_store_renewed(snapshot, name(node));
+    pub fn on_store_renewed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.known.losses.on_disk_damaged(node.id());
+        self.recovery.on_store_renewed(snapshot, node.id());
     }
 
     /// The disk of `node` has lost synced data, or reports a loss, although no fault has taken anything from it.
-    pub fn on_unexplained_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, loss: &Loss) {
-        let (at, node) = (seconds(snapshot.at_ns), name(node));
+    pub fn on_unexplained_loss(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, loss: &Loss) {
+        let (at, node) = (seconds(snapshot.at_ns), node.id());
         self.findings.add(Promise::DurableAck, || {
             let keys = join(&loss.synced, " ");
             format!("the sound disk of {node} lacked what it had synced at {at}: [{keys}]")
@@ -211,13 +212,13 @@ impl Oracle {
     }
 
     /// A fault has taken a synced record, or its latest state, from the disk of `node`.
-    pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, key: &Key) {
-        self.outdated_disks.insert(name(node));
-        self.known.losses.on_key_lost(snapshot.at_ns, name(node), key);
-        self.regular_reads.on_copy_lost(name(node), Some(key));
+    pub fn on_key_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, key: &Key) {
+        self.outdated_disks.insert(node.id());
+        self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
+        self.regular_reads.on_copy_lost(node.id(), Some(key));
         self.overlap.on_data_lost(|of| of == key);
         self.new_losses.push(Some(key.clone()));
-        self.listing.on_disk_changed(snapshot, name(node));
+        self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after a key was wiped");
     }
 
@@ -226,28 +227,28 @@ impl Oracle {
         self.new_losses.push(None);
     }
 
-    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
-        self.overlap.on_ring_changed(snapshot, name(node), &mut self.findings);
-        self.placement.on_ring_changed(snapshot, name(node), &mut self.findings);
-        self.ring_steps.on_ring_changed(snapshot, &self.known.losses, name(node), &mut self.findings);
-        self.recovery.on_ring_changed(snapshot, name(node));
-        self.listing.on_refusal(name(node));
-        self.ring_converge.check_node(snapshot, name(node), &mut self.findings);
+    pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.overlap.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
+        self.ring_steps.on_ring_changed(snapshot, &self.known.losses, node.id(), &mut self.findings);
+        self.recovery.on_ring_changed(snapshot, node.id());
+        self.listing.on_refusal(node.id());
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
     }
 
-    pub fn on_members_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
-        self.ring_converge.check_node(snapshot, name(node), &mut self.findings);
+    pub fn on_members_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
     }
 
-    fn check_trees(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, what: &str) {
-        let disk = snapshot.disk(name(node));
-        trees::check(snapshot.at_ns, node + 1, what, disk, &mut self.findings);
+    fn check_trees(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, what: &str) {
+        let disk = snapshot.disk(node.id());
+        trees::check(snapshot.at_ns, node, what, disk, &mut self.findings);
     }
 
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.node_outages.on_input(snapshot, node, input);
         self.expiry.on_input(snapshot, node);
-        let node = name(node);
+        let node = node.id();
         self.is_serving_peer = false;
         match input {
             Input::Client(request) => {
@@ -316,8 +317,8 @@ impl Oracle {
         }
     }
 
-    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, output: &Output) {
-        let node = name(node);
+    pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        let node = node.id();
         self.rest.on_output(snapshot.at_ns, node, output);
         self.quorums.end_waits(snapshot, node);
         self.saved_state.on_output(snapshot, node, output, &mut self.findings);
@@ -350,7 +351,7 @@ impl Oracle {
                 }
             }
             Output::Storage(request) => {
-                self.node_outages.on_storage_request(snapshot.at_ns, node.0 as u32 - 1, request);
+                self.node_outages.on_storage_request(snapshot.at_ns, NodeIndex::from_id(node), request);
                 if let StorageOp::Read { key } = &request.op
                     && !self.is_serving_peer
                 {
@@ -463,9 +464,9 @@ impl Oracle {
         self.hints.inspect(snapshot, &mut self.findings);
         self.hints_suffice.finish_old_puts(snapshot);
         self.ring_converge.record_departures(snapshot);
-        let node = (self.inspections % snapshot.processes.len()) as u32;
+        let node = NodeIndex::from_position(self.inspections % snapshot.processes.len());
         self.check_trees(snapshot, node, "in passing");
-        self.ring_converge.check_node(snapshot, name(node), &mut self.findings);
+        self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
         true
     }
 }
@@ -481,9 +482,4 @@ fn may_return<'a>(
         requests.get(&write).is_some_and(|request| once_per_request.is_excused(*request))
             || siblings.may_return(write)
     }
-}
-
-/// Converts the number of a node in the simulator, which starts at 0, to its id, which starts at 1.
-fn name(node: u32) -> NodeId {
-    NodeId(u64::from(node) + 1)
 }

@@ -3,12 +3,15 @@
 //! A component draws only from its own stream, so that one more client does not change the numbers of all other
 //! components. Messages and disk operations use no stream: their numbers depend on what the event is (see `event_seeds.rs`).
 
+mod latency;
+
 use std::convert::Infallible;
 
 use rand_chacha::ChaCha8Rng;
 use rand_core::{Rng, SeedableRng, TryRng};
 
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
+#[doc(hidden)]
 pub use crate::former_names::Mixer;
 pub use crate::scenario::Chance;
 

@@ -24,6 +24,7 @@ mod write_set;
 mod writes;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
 pub use crate::former_names::{Ask, Next, Places};
 pub(crate) use application::AppAttempt;
 pub(crate) use client::FinishedRequest;

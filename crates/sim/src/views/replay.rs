@@ -8,6 +8,7 @@ use cartwheel_core::membership::Member;
 use serde::{Deserialize, Serialize};
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
 pub use crate::former_names::{HintsFor, UnderWay};
 use crate::scenario::Span;
 

@@ -16,6 +16,9 @@ pub use self::requests::{Failures, Quantiles, Requests};
 pub(crate) use self::text::describe_copies;
 pub use crate::scenario::{Counter, Promise};
 
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::Broken;
 use crate::scenario::Scenario;
 use crate::views::timeline::TimelineEntry;
 
@@ -41,9 +44,6 @@ impl Violations {
         }
     }
 }
-
-#[deprecated(note = "renamed to `Violations`")]
-pub type Broken = Violations;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expectation {

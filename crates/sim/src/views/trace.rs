@@ -13,6 +13,7 @@ pub(crate) mod recording;
 mod shiviz;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
 pub use crate::former_names::{Shown, Testimony, Witness};
 #[doc(hidden)]
 pub use datatype::operation as operation_in_words;

@@ -3,18 +3,21 @@
 use cartwheel_core::Key;
 
 use super::FaultEnd;
+use super::fault_log::{Origin, Strike};
+use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, DiskDamage, Fault, Span};
-use crate::simulator::disk::Disk;
-use crate::simulator::disk_errors::ErrorRate;
-use crate::simulator::event_seeds::{DiskWork, Subject};
-use crate::simulator::fault_log::{Origin, Strike};
-use crate::simulator::{Event, Process, Simulator};
+use crate::simulator::Simulator;
+use crate::simulator::agenda::Event;
+use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
+use crate::simulator::nodes::disk::Disk;
+use crate::simulator::nodes::disk_errors::ErrorRate;
+use crate::simulator::nodes::process::Process;
 
 const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 
 impl Simulator<'_> {
-    pub(super) fn inject_disk_fault(&mut self, origin: Origin, node: u32, fault: &Fault) -> Strike {
-        let (now, errors) = (self.now, &mut self.processes[node as usize].disk_errors);
+    pub fn inject_disk_fault(&mut self, origin: Origin, node: NodeIndex, fault: &Fault) -> Strike {
+        let (now, errors) = (self.agenda.now(), &mut self.nodes[node].disk_errors);
         let rate =
             |lasts: Span, one_in| ErrorRate { until_ns: now + lasts.ns(), one_in, origin: Some(origin) };
         match *fault {
@@ -23,18 +26,18 @@ impl Simulator<'_> {
             Fault::SyncErrors { lasts, one_in, .. } => errors.syncs = rate(lasts, one_in),
             Fault::DiskFull { lasts, .. } => {
                 errors.writes = rate(lasts, 1);
-                self.processes[node as usize].disk.log.set_full(true);
-                self.count(Counter::FullDisks);
-                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
+                self.nodes[node].disk.log.set_full(true);
+                self.meter.count(Counter::FullDisks);
+                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::DiskFull { node }));
             }
             Fault::DiskStall { lasts, what, .. } => {
                 errors.stall(what, now.saturating_add(lasts.ns()).min(self.scenario.duration.ns()));
-                self.count(Counter::DiskStalls);
+                self.meter.count(Counter::DiskStalls);
             }
             Fault::LyingSync { lasts, .. } => {
-                self.count(Counter::LyingSyncs);
-                self.processes[node as usize].disk.set_lying(true);
-                self.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
+                self.meter.count(Counter::LyingSyncs);
+                self.nodes[node].disk.set_lying(true);
+                self.agenda.schedule(lasts.ns(), Event::FaultEnd(FaultEnd::LyingSync { node }));
             }
             Fault::WipeDisk { lasts, .. } => self.wipe_disk(node, lasts),
             Fault::RestoreDisk { lasts, back, .. } => self.restore_disk(node, lasts, back, 0),
@@ -49,9 +52,9 @@ impl Simulator<'_> {
     }
 
     /// `lose` loses one record, and returns whether it existed.
-    pub(super) fn lose_records(
+    pub fn lose_records(
         &mut self,
-        node: u32,
+        node: NodeIndex,
         keys: &[u32],
         lose: fn(&mut Disk, &Key) -> bool,
         counter: Counter,
@@ -60,8 +63,8 @@ impl Simulator<'_> {
         for key in keys {
             // An application may have fewer keys than the workload.
             let Some(key) = self.clients.keys().get(*key as usize).cloned() else { continue };
-            if lose(&mut self.processes[node as usize].disk, &key) {
-                self.count(counter);
+            if lose(&mut self.nodes[node].disk, &key) {
+                self.meter.count(counter);
                 strike = Ok(());
             }
             self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, &key));
@@ -69,17 +72,17 @@ impl Simulator<'_> {
         strike
     }
 
-    pub(super) fn wipe_disk(&mut self, node: u32, lasts: Span) {
+    pub fn wipe_disk(&mut self, node: NodeIndex, lasts: Span) {
         _ = self.crash(node, lasts);
-        self.processes[node as usize].wipe_disk();
+        self.nodes[node].wipe_disk();
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
-        self.count(Counter::DiskWipes);
+        self.meter.count(Counter::DiskWipes);
     }
 
-    fn restore_disk(&mut self, node: u32, lasts: Span, back: Span, starts: u32) {
+    fn restore_disk(&mut self, node: NodeIndex, lasts: Span, back: Span, starts: u32) {
         _ = self.crash(node, lasts);
-        let process = &mut self.processes[node as usize];
-        let disk = process.copy_of(self.now.saturating_sub(back.ns())).map(|mut copy| {
+        let process = &mut self.nodes[node];
+        let disk = process.copy_of(self.agenda.now().saturating_sub(back.ns())).map(|mut copy| {
             copy.boots += u64::from(starts);
             copy
         });
@@ -88,28 +91,28 @@ impl Simulator<'_> {
     }
 
     /// `disk` is an old copy.
-    pub(in crate::simulator) fn replace_disk(&mut self, node: u32, disk: Disk) {
-        self.processes[node as usize].disk = disk;
+    pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
+        self.nodes[node].disk = disk;
         self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
-        self.count(Counter::DiskRestores);
+        self.meter.count(Counter::DiskRestores);
     }
 
     /// Restarts a node on an empty disk, because the node has found its disk to be an old copy.
-    pub(in crate::simulator) fn start_over(&mut self, node: u32, start: u32) {
-        let process = &mut self.processes[node as usize];
+    pub fn start_over(&mut self, node: NodeIndex, start: u32) {
+        let process = &mut self.nodes[node];
         if process.starts != start || process.node.take().is_none() {
             return;
         }
         process.wipe_disk();
         self.finish_stop(node);
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
-        self.note_loss(0);
-        self.count(Counter::Amnesias);
+        self.faults.healing.note_loss(self.agenda.now(), 0);
+        self.meter.count(Counter::Amnesias);
         self.start(node);
     }
 
     /// Copies the disks of all running nodes, for faults that restore an old disk, and schedules the next copies.
-    pub(in crate::simulator) fn copy_disks(&mut self) {
+    pub fn copy_disks(&mut self) {
         /// The nemesis needs younger copies. Damage can uncover versions of this age.
         const KEPT_NS_MIN: u64 = 30_000_000_000;
         let back = |fault: &Fault| match fault {
@@ -119,40 +122,41 @@ impl Simulator<'_> {
             | Fault::RestoreCluster { back, .. } => back.ns(),
             _ => 0,
         };
-        let (now, kept_ns) = (self.now, self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max));
-        for process in &mut self.processes {
+        let (now, kept_ns) =
+            (self.agenda.now(), self.scenario.all_faults().map(back).fold(KEPT_NS_MIN, u64::max));
+        for process in self.nodes.iter_mut() {
             process.copies.extend(process.node.is_some().then(|| (now, process.disk.snapshot())));
             let older = process.copies.partition_point(|(taken_ns, _)| *taken_ns + kept_ns <= now);
             process.copies.drain(..if process.exists { older.saturating_sub(1) } else { older });
         }
-        if self.is_fault_phase() {
-            self.queue.push(now + COPY_INTERVAL_NS, Event::CopyDisks);
+        if self.agenda.is_fault_phase() {
+            self.agenda.schedule_at(now + COPY_INTERVAL_NS, Event::CopyDisks);
         }
     }
 
-    pub(super) fn free_disk_space(&mut self, node: u32) {
-        let process = &mut self.processes[node as usize];
+    pub fn free_disk_space(&mut self, node: NodeIndex) {
+        let process = &mut self.nodes[node];
         process.disk.log.set_full(false);
         if process.node.is_some() {
             self.begin_sync(node);
         }
     }
 
-    fn damage_disk(&mut self, node: u32, lasts: Span, what: DiskDamage) {
+    fn damage_disk(&mut self, node: NodeIndex, lasts: Span, what: DiskDamage) {
         if what == DiskDamage::PageBeforeRecovery {
             // The power cut comes with the damage, so that nothing opens the journal between them.
             return self.damage_with_power_cut(node, lasts);
         }
         _ = self.crash(node, lasts);
-        let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
         // The blocks of different nodes have no key in common, so all of them together take one copy of each.
-        let share = u64::MAX / self.processes.len() as u64;
-        let Process { disk, copies, .. } = &mut self.processes[node as usize];
+        let share = u64::MAX / self.nodes.count() as u64;
+        let Process { disk, copies, .. } = &mut self.nodes[node];
         let earlier: Vec<&Disk> =
             copies.iter().map(|(_, copy)| copy).filter(|copy| copy.store == disk.store).collect();
         let loss = match what {
             DiskDamage::Block => {
-                let (parts, first) = (1 << draws.below(3), share * u64::from(node));
+                let (parts, first) = (1 << draws.below(3), share * u64::from(node.index()));
                 let first = first + share / parts * draws.below(parts);
                 let earlier = earlier.get(draws.index(earlier.len() + 1));
                 disk.damage_tables(first..=first + share / parts - 1, earlier.copied())
@@ -162,18 +166,18 @@ impl Simulator<'_> {
             }
             _ => disk.damage(what, &mut draws),
         };
-        self.count(Counter::DamagedDisks);
+        self.meter.count(Counter::DamagedDisks);
         self.report_loss(node, &loss);
     }
 
-    fn damage_with_power_cut(&mut self, node: u32, lasts: Span) {
-        let mut draws = self.disk_draws(node, DiskWork::Damage, Subject::NONE);
-        let process = &mut self.processes[node as usize];
+    fn damage_with_power_cut(&mut self, node: NodeIndex, lasts: Span) {
+        let mut draws = self.agenda.disk_draws(node, DiskWork::Damage, Subject::NONE);
+        let process = &mut self.nodes[node];
         let was_running = process.node.take().is_some();
         let loss = process.disk.damage(DiskDamage::PageBeforeRecovery, &mut draws);
         self.count_loss(node, &loss, Counter::DamagedDisks);
         if was_running {
-            self.count(Counter::Crashes);
+            self.meter.count(Counter::Crashes);
             self.finish_stop(node);
         }
         _ = self.keep_down(node, was_running, lasts);

@@ -7,7 +7,7 @@ use cartwheel_core::message::{
     ReplicaMessage,
 };
 
-use crate::simulator::event_seeds::Subject;
+use crate::simulator::agenda::event_seeds::Subject;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {

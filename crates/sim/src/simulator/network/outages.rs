@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use cartwheel_core::message::Message;
 
 use super::LinkFault;
+use crate::node_index::NodeIndex;
 
 /// A message that takes longer than this has met a fault, even if the scenario lists none.
 const LATE_NS: u64 = 50_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOutage {
-    pub link: (u32, u32),
+    pub link: (NodeIndex, NodeIndex),
     /// `None` stands for a single message that was lost or late.
     pub fault: Option<LinkFault>,
     pub from_ns: u64,
@@ -22,16 +23,16 @@ pub struct LinkOutage {
 #[derive(Debug, Default)]
 pub struct LinkOutages {
     ended: Vec<LinkOutage>,
-    lasting: BTreeMap<(u32, u32), Vec<LinkOutage>>,
+    lasting: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkOutage>>,
 }
 
 impl LinkOutages {
-    pub fn begin(&mut self, now_ns: u64, link: (u32, u32), fault: LinkFault) {
+    pub fn begin(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), fault: LinkFault) {
         let outage = LinkOutage { link, fault: Some(fault), from_ns: now_ns, until_ns: u64::MAX };
         self.lasting.entry(link).or_default().push(outage);
     }
 
-    pub fn end(&mut self, now_ns: u64, link: (u32, u32), fault: LinkFault) {
+    pub fn end(&mut self, now_ns: u64, link: (NodeIndex, NodeIndex), fault: LinkFault) {
         let Some(lasting) = self.lasting.get_mut(&link) else { return };
         if let Some(at) = lasting.iter().position(|outage| outage.fault == Some(fault)) {
             self.ended.push(LinkOutage { until_ns: now_ns, ..lasting.remove(at) });
@@ -45,7 +46,13 @@ impl LinkOutages {
 
     /// `takes_ns` is `None` if the message is lost by chance.
     #[inline(always)]
-    pub fn on_message(&mut self, now_ns: u64, link: (u32, u32), message: &Message, takes_ns: Option<u64>) {
+    pub fn on_message(
+        &mut self,
+        now_ns: u64,
+        link: (NodeIndex, NodeIndex),
+        message: &Message,
+        takes_ns: Option<u64>,
+    ) {
         if takes_ns.is_none_or(|ns| ns > LATE_NS)
             && matches!(message, Message::Replica(_) | Message::Forward(_))
         {

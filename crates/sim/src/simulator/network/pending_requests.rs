@@ -2,14 +2,15 @@
 
 use cartwheel_core::id::OpId;
 
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
 /// Requests that get no reply are forgotten after a while.
 #[derive(Debug)]
 pub struct PendingRequests<T> {
     rotated_ns: u64,
-    recent: Lookup<(u32, u32, OpId), T>,
-    old: Lookup<(u32, u32, OpId), T>,
+    recent: Lookup<(NodeIndex, NodeIndex, OpId), T>,
+    old: Lookup<(NodeIndex, NodeIndex, OpId), T>,
 }
 
 impl<T> Default for PendingRequests<T> {
@@ -21,7 +22,7 @@ impl<T> Default for PendingRequests<T> {
 impl<T: Copy> PendingRequests<T> {
     const KEPT_NS_MIN: u64 = 10_000_000_000;
 
-    pub fn add(&mut self, now_ns: u64, (from, to): (u32, u32), op: OpId, value: T) {
+    pub fn add(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex), op: OpId, value: T) {
         if now_ns - self.rotated_ns >= Self::KEPT_NS_MIN {
             self.rotated_ns = now_ns;
             self.old = std::mem::take(&mut self.recent);
@@ -30,11 +31,11 @@ impl<T: Copy> PendingRequests<T> {
     }
 
     /// Returns the value of the request that `from` sent to `to`. Further replies may follow.
-    pub fn get(&self, (from, to): (u32, u32), op: OpId) -> Option<T> {
+    pub fn get(&self, (from, to): (NodeIndex, NodeIndex), op: OpId) -> Option<T> {
         self.recent.get(&(from, to, op)).or_else(|| self.old.get(&(from, to, op))).copied()
     }
 
-    pub fn remove(&mut self, (from, to): (u32, u32), op: OpId) -> Option<T> {
+    pub fn remove(&mut self, (from, to): (NodeIndex, NodeIndex), op: OpId) -> Option<T> {
         self.recent.remove(&(from, to, op)).or_else(|| self.old.remove(&(from, to, op)))
     }
 }
@@ -42,22 +43,25 @@ impl<T: Copy> PendingRequests<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulator::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
+    use crate::simulator::agenda::event_seeds::{EventPlace, EventSeed, EventSeeds, Subject};
     use crate::simulator::streams::Streams;
+
+    const A: NodeIndex = NodeIndex::new(0);
+    const B: NodeIndex = NodeIndex::new(1);
 
     #[test]
     fn requests_without_a_reply_are_forgotten() {
         let (mut requests, mut seeds) = (PendingRequests::default(), EventSeeds::new(Streams::new(1)));
         let mut send = |requests: &mut PendingRequests<EventSeed>, at_s: u64| {
-            let seed = seeds.seed(at_s * 1_000_000_000, EventPlace::Request { node: 1 }, Subject::NONE);
-            requests.add(at_s * 1_000_000_000, (0, 1), OpId(at_s), seed);
+            let seed = seeds.seed(at_s * 1_000_000_000, EventPlace::Request { node: B }, Subject::NONE);
+            requests.add(at_s * 1_000_000_000, (A, B), OpId(at_s), seed);
             seed
         };
         let first = send(&mut requests, 1);
         let second = send(&mut requests, 12);
-        assert_eq!((requests.get((0, 1), OpId(1)), requests.get((1, 0), OpId(1))), (Some(first), None));
+        assert_eq!((requests.get((A, B), OpId(1)), requests.get((B, A), OpId(1))), (Some(first), None));
         send(&mut requests, 23);
-        assert_eq!((requests.get((0, 1), OpId(1)), requests.remove((0, 1), OpId(12))), (None, Some(second)));
-        assert_eq!(requests.remove((0, 1), OpId(12)), None);
+        assert_eq!((requests.get((A, B), OpId(1)), requests.remove((A, B), OpId(12))), (None, Some(second)));
+        assert_eq!(requests.remove((A, B), OpId(12)), None);
     }
 }

@@ -6,9 +6,10 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Status};
 
-use crate::simulator::Process;
-use crate::simulator::disk::Disk;
+use crate::node_index::NodeIndex;
 use crate::simulator::network::Network;
+use crate::simulator::nodes::disk::Disk;
+use crate::simulator::nodes::process::Process;
 use crate::simulator::workload::{Truth, WriteSet};
 
 /// The time after which the oracles forget an unused ring. Until then, responses based on it may be under way.
@@ -67,12 +68,12 @@ impl Rings {
 impl<'a> ClusterSnapshot<'a> {
     /// Works even while `node` is down.
     pub fn disk(&self, node: NodeId) -> &'a Disk {
-        &self.processes[node.0 as usize - 1].disk
+        &self.processes[NodeIndex::from_id(node).position()].disk
     }
 
     /// Returns `None` while `node` is down.
     pub fn status(&self, node: NodeId) -> Option<Status<'a>> {
-        self.processes.get(node.0 as usize - 1)?.status()
+        self.processes.get(NodeIndex::from_id(node).position())?.status()
     }
 
     /// Skips nodes that are down.
@@ -120,9 +121,13 @@ impl<'a> ClusterSnapshot<'a> {
 
     /// Returns two copies of `key` for each disk of the cluster: the current state, and the one after a crash now.
     pub fn copies(&self, key: &Key) -> impl Iterator<Item = (NodeId, &'a Siblings)> {
-        let there = self.processes.iter().zip(1..).filter(|(process, _)| process.exists);
+        let there = self
+            .processes
+            .iter()
+            .zip(NodeIndex::all(self.processes.len()))
+            .filter(|(process, _)| process.exists);
         there.flat_map(move |(process, node)| {
-            [process.disk.read(key), process.disk.durable(key)].map(|held| (NodeId(node), held))
+            [process.disk.read(key), process.disk.durable(key)].map(|held| (node.id(), held))
         })
     }
 

@@ -11,13 +11,14 @@ use cartwheel_core::id::{RequestId, StoreId};
 use cartwheel_core::version::{Actor, Dot};
 
 use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
 #[derive(Clone, Copy, Debug)]
 pub struct IssuedDot<'a> {
     pub at_ns: u64,
     /// The number of the node, counted from 1.
-    pub node: u32,
+    pub node: NodeIndex,
     pub key: &'a Key,
     pub dot: Dot,
     pub request: RequestId,
@@ -33,7 +34,7 @@ pub struct NodeStart {
 
 #[derive(Debug, Default)]
 pub struct DotOracle {
-    starts: BTreeMap<u32, NodeStart>,
+    starts: BTreeMap<NodeIndex, NodeStart>,
     issued: Lookup<(Key, Dot), (RequestId, u64)>,
     last: Lookup<(Key, Actor), u64>,
     /// The oracle does not check that an actor belongs to its node. Some planted bugs break that rule, and other checks
@@ -46,7 +47,7 @@ impl DotOracle {
         Self { ignores_owners, ..Self::default() }
     }
 
-    pub fn on_start(&mut self, node: u32, start: NodeStart) {
+    pub fn on_start(&mut self, node: NodeIndex, start: NodeStart) {
         self.starts.insert(node, start);
     }
 
@@ -63,7 +64,7 @@ impl DotOracle {
         if first != request {
             findings.add(Promise::DotUnique, || {
                 let (first, second) = (seconds(first_ns), seconds(at_ns));
-                format!("n{node} issued {dot} for {key} at {second}, which named another write since {first}")
+                format!("{node} issued {dot} for {key} at {second}, which named another write since {first}")
             });
         }
         let last = self.last.get_or_insert_with((key.clone(), dot.actor), || 0);
@@ -72,13 +73,13 @@ impl DotOracle {
             findings.add(Promise::ClockMonotone, || {
                 let at = seconds(at_ns);
                 format!(
-                    "n{node} issued {dot} for {key} at {at}, but the count of that actor stood at {before}"
+                    "{node} issued {dot} for {key} at {at}, but the count of that actor stood at {before}"
                 )
             });
         }
         let Actor { node: owner, store, boot, .. } = dot.actor;
         let is_own = self.starts.get(&node).is_some_and(|start| {
-            owner.0 == u64::from(node)
+            owner == node.id()
                 && store == start.store
                 && (start.continuous_since..=start.boot).contains(&boot)
         });
@@ -92,7 +93,7 @@ impl DotOracle {
                         store.0
                     )
                 });
-                format!("n{node} issued {dot:?} for {key} at {at}, and may not count under that actor{may}")
+                format!("{node} issued {dot:?} for {key} at {at}, and may not count under that actor{may}")
             });
         }
     }
@@ -108,11 +109,11 @@ mod tests {
 
     fn check_dots(start: NodeStart, dots: &[(Dot, u128)]) -> Findings {
         let (mut oracle, mut findings) = (DotOracle::default(), Findings::new(Policy::KeepSiblings));
-        oracle.on_start(1, start);
+        oracle.on_start(NodeIndex::FIRST, start);
         for &(dot, request) in dots {
             let request = RequestId(request);
             oracle.on_dot_issued(
-                IssuedDot { at_ns: 5_000_000, node: 1, key: &key(), dot, request },
+                IssuedDot { at_ns: 5_000_000, node: NodeIndex::FIRST, key: &key(), dot, request },
                 &mut findings,
             );
         }

@@ -70,7 +70,7 @@ pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::simulator::disk::Disk;
+    use crate::simulator::nodes::disk::Disk;
     use crate::simulator::oracle::test_history::{TestHistory, dot, key, siblings, version};
     use cartwheel_core::id::StoreId;
     use cartwheel_core::replica::Update;

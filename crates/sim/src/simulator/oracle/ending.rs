@@ -8,20 +8,26 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::Actor;
 
-use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return, name};
+use super::{ClusterSnapshot, Oracle, PlacementOracle, Promise, may_return};
+use crate::node_index::NodeIndex;
 use crate::simulator::workload::{Clients, WriteSet};
 
 impl Oracle {
     /// Notes the acknowledged writes of which the faults of this moment have left no readable copy.
     pub(super) fn assess_losses(&mut self, snapshot: &ClusterSnapshot<'_>) {
-        for (node, _) in (0..).zip(snapshot.processes).filter(|(_, it)| !it.exists && it.starts > 0) {
-            if self.known.losses.on_node_destroyed(snapshot.at_ns, name(node)) {
-                self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&name(node)));
+        for (node, _) in NodeIndex::all(snapshot.processes.len())
+            .zip(snapshot.processes)
+            .filter(|(_, it)| !it.exists && it.starts > 0)
+        {
+            if self.known.losses.on_node_destroyed(snapshot.at_ns, node.id()) {
+                self.overlap.on_data_lost(|key| snapshot.homes(key).contains(&node.id()));
             }
         }
-        let existing = (0..).zip(snapshot.processes).filter(|(_, process)| process.exists);
+        let existing = NodeIndex::all(snapshot.processes.len())
+            .zip(snapshot.processes)
+            .filter(|(_, process)| process.exists);
         let lost_ns = existing
-            .map(|(node, it)| self.known.losses.disk_lost_ns(name(node)).filter(|_| it.node.is_none()));
+            .map(|(node, it)| self.known.losses.disk_lost_ns(node.id()).filter(|_| it.node.is_none()));
         // All nodes are down, and have got old or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();
@@ -144,7 +150,7 @@ impl Oracle {
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);
         self.data_types.finish(snapshot, ring, &mut self.findings);
-        for node in 0..snapshot.processes.len() as u32 {
+        for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }
         self.count_cases(history);

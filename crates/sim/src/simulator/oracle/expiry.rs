@@ -14,6 +14,7 @@ use cartwheel_core::version::{Expiry, Siblings, Value, Version};
 use cartwheel_core::{ClientOp, ClientRequest, Key};
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 use crate::simulator::lookup::Lookup;
 
@@ -50,9 +51,9 @@ impl ExpiryOracle {
     }
 
     /// Call this whenever `node` is about to read its clock.
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32) {
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         if self.bucket_ttl.is_some() {
-            let wall = snapshot.processes[node as usize].clock.read(snapshot.at_ns).wall;
+            let wall = snapshot.processes[node.position()].clock.read(snapshot.at_ns).wall;
             let lead = wall.0 as i64 - (snapshot.at_ns / 1_000) as i64;
             let (least, most) = self.leads_us.unwrap_or((lead, lead));
             (self.leads_us, self.latest_wall) =

@@ -1,4 +1,4 @@
-//! Lets the oracles forget old writes and requests. `simulator/checkpoints.rs` decides which.
+//! Lets the oracles forget old writes and requests. `simulator/judging/checkpoints.rs` decides which.
 
 use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;

@@ -11,6 +11,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::version::Digest;
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 
 /// The number of hints that are delivered to one home at the same time (`hint_batch_max`, which no scenario sets).
@@ -93,11 +94,11 @@ impl HintOracle {
 
     pub fn inspect(&mut self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
         let mut found = Vec::new();
-        for (holder, process) in snapshot.processes.iter().enumerate() {
+        for (holder, process) in NodeIndex::all(snapshot.processes.len()).zip(snapshot.processes) {
             for (&home, keys) in &process.disk.hint_index {
-                let deliverable_since = deliverable_since(snapshot, holder, home.0 as usize - 1);
+                let deliverable_since = deliverable_since(snapshot, holder, NodeIndex::from_id(home));
                 let limit_ns = self.limit.ns(keys.len(), process.disk.hints());
-                let holder = NodeId(holder as u64 + 1);
+                let holder = holder.id();
                 found.extend(keys.iter().map(|key| {
                     let (key, state) = (key.clone(), process.disk.read(key).digest());
                     FoundHint { holder, home, key, state, deliverable_since, limit_ns }
@@ -142,11 +143,12 @@ impl HintOracle {
 /// Returns the time since which `holder` has been able to deliver hints to `home`: both nodes run and take part in the
 /// cluster, their disks work, and both links are free of faults. The function returns `None` if it cannot deliver them
 /// now.
-fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: usize, home: usize) -> Option<u64> {
-    let member =
-        |node: usize| snapshot.processes.get(node).filter(|process| process.takes_part(snapshot.at_ns));
-    let well_since = |node: usize| member(node)?.well_since(snapshot.at_ns);
-    let link = |from: usize, to: usize| snapshot.network.clear_since(from as u32, to as u32);
+fn deliverable_since(snapshot: &ClusterSnapshot<'_>, holder: NodeIndex, home: NodeIndex) -> Option<u64> {
+    let member = |node: NodeIndex| {
+        snapshot.processes.get(node.position()).filter(|process| process.takes_part(snapshot.at_ns))
+    };
+    let well_since = |node: NodeIndex| member(node)?.well_since(snapshot.at_ns);
+    let link = |from: NodeIndex, to: NodeIndex| snapshot.network.clear_since(from, to);
     let since = [well_since(holder)?, well_since(home)?, link(holder, home)?, link(home, holder)?];
     since.into_iter().max()
 }

@@ -15,6 +15,7 @@ use cartwheel_core::ring::Ring;
 
 use super::quorum::NodeKnowledge;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 
 #[derive(Debug, Default)]
@@ -81,7 +82,7 @@ impl HintsSufficeOracle {
     /// Finishes the puts from before `until_ns`. Homes must hold a write if its coordinator has worked all the time.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
         while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
-            let coordinator = &snapshot.processes[put.coordinator.0 as usize - 1];
+            let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];
             let has_worked =
                 coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
             self.finished.push((put, has_worked));

@@ -17,6 +17,7 @@ use cartwheel_core::version::{Policy, Siblings};
 
 use super::expiry::ExpiryOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 
 #[derive(Debug, Default)]
@@ -67,7 +68,9 @@ impl ListingOracle {
                     .map(|process| process.disk.found_keys().filter(|(_, is_durable)| *is_durable))
                     .map(|keys| keys.map(|(key, _)| key).collect())
                     .collect();
-                let holds = |home: &NodeId, key: &Key| held[home.0 as usize - 1].binary_search(&key).is_ok();
+                let holds = |home: &NodeId, key: &Key| {
+                    held[NodeIndex::from_id(*home).position()].binary_search(&key).is_ok()
+                };
                 let is_required = |key: &&Key| snapshot.homes(key).iter().all(|home| holds(home, key));
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));

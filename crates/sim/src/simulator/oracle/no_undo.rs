@@ -11,6 +11,7 @@ use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings};
 
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::scenario::{Fault, Scenario};
 
 #[derive(Debug, Default)]
@@ -30,7 +31,7 @@ impl UndoOracle {
     /// Checks an update of the disk of `node`, which held or received `writes` of `key`, and now holds `after`.
     pub fn on_update(
         &self,
-        (snapshot, node): (&ClusterSnapshot<'_>, u32),
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
         key: &Key,
         writes: impl Iterator<Item = WriteId>,
         after: &Siblings,
@@ -54,7 +55,7 @@ impl UndoOracle {
             findings.add(Promise::NoUndo, || {
                 let at = seconds(snapshot.at_ns);
                 format!(
-                    "{winner} of {key} is shown at n{node} since {at}, and undoes {write}, whose writer {how}"
+                    "{winner} of {key} is shown at {node} since {at}, and undoes {write}, whose writer {how}"
                 )
             });
         }
@@ -83,7 +84,13 @@ mod tests {
         let mut findings = Findings::new(Policy::LastWriteWins);
         let snapshot = history.snapshot(7_000_000);
         let writes = [first, second].into_iter();
-        UndoOracle { has_exact_clocks }.on_update((&snapshot, 2), &key(), writes, &after, &mut findings);
+        UndoOracle { has_exact_clocks }.on_update(
+            (&snapshot, NodeIndex::from_number(2)),
+            &key(),
+            writes,
+            &after,
+            &mut findings,
+        );
         findings.examples(Promise::NoUndo).to_vec()
     }
 

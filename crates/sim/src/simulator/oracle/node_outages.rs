@@ -5,6 +5,7 @@ use cartwheel_core::Input;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 
 use super::ClusterSnapshot;
+use crate::node_index::NodeIndex;
 
 /// A disk that needs longer than this to make an update durable has a fault, even if the scenario lists none.
 const SLOW_DISK_NS: u64 = 150_000_000;
@@ -31,40 +32,40 @@ impl NodeOutages {
         Self { ended: Vec::new(), nodes: vec![down; nodes as usize] }
     }
 
-    fn add(&mut self, node: u32, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
+    fn add(&mut self, node: NodeIndex, from_ns: Option<u64>, until_ns: u64, is_total: bool) {
         self.ended.extend(from_ns.map(|ns| Outage {
-            part: Part::Node(node + 1),
+            part: Part::Node(node.number()),
             period: ns..=until_ns,
             is_total,
         }));
     }
 
     /// Ends all outages of `node`, and gives it a new state.
-    fn replace(&mut self, at_ns: u64, node: u32, state: NodeState) {
-        let before = std::mem::replace(&mut self.nodes[node as usize], state);
+    fn replace(&mut self, at_ns: u64, node: NodeIndex, state: NodeState) {
+        let before = std::mem::replace(&mut self.nodes[node.position()], state);
         self.add(node, before.down_since_ns, at_ns, true);
         self.add(node, before.starting_since_ns, at_ns, false);
         self.add(node, before.probe.map(|(_, ns)| ns).filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
     }
 
-    pub fn on_stop(&mut self, at_ns: u64, node: u32) {
+    pub fn on_stop(&mut self, at_ns: u64, node: NodeIndex) {
         self.replace(at_ns, node, NodeState { down_since_ns: Some(at_ns), ..NodeState::default() });
     }
 
-    pub fn on_pause(&mut self, at_ns: u64, node: u32, until_ns: u64) {
+    pub fn on_pause(&mut self, at_ns: u64, node: NodeIndex, until_ns: u64) {
         self.add(node, Some(at_ns), until_ns, true);
     }
 
-    pub fn on_storage_request(&mut self, at_ns: u64, node: u32, request: &StorageRequest) {
+    pub fn on_storage_request(&mut self, at_ns: u64, node: NodeIndex, request: &StorageRequest) {
         if let StorageOp::Apply { .. } = request.op {
-            self.nodes[node as usize].probe.get_or_insert((request.ticket, at_ns));
+            self.nodes[node.position()].probe.get_or_insert((request.ticket, at_ns));
         }
     }
 
     /// A node gets its first input when it starts.
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: u32, input: &Input) {
-        let (at_ns, state) = (snapshot.at_ns, &self.nodes[node as usize]);
-        let serves = || snapshot.processes[node as usize].status().is_some_and(|status| status.serves());
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+        let (at_ns, state) = (snapshot.at_ns, &self.nodes[node.position()]);
+        let serves = || snapshot.processes[node.position()].status().is_some_and(|status| status.serves());
         if state.down_since_ns.is_some() {
             self.replace(at_ns, node, NodeState { starting_since_ns: Some(at_ns), ..NodeState::default() });
         } else if state.starting_since_ns.is_some() && serves() {
@@ -81,14 +82,14 @@ impl NodeOutages {
             StorageCompletion::Applied { ticket, result } => ticket == probe && !matches!(result, Ok(Ok(_))),
             _ => false,
         };
-        let since_ns = self.nodes[node as usize].probe.take_if(is_over).map(|(_, ns)| ns);
+        let since_ns = self.nodes[node.position()].probe.take_if(is_over).map(|(_, ns)| ns);
         self.add(node, since_ns.filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
     }
 
     /// Returns all outages, as if those that last had ended at `at_ns`.
     pub fn until(&self, at_ns: u64) -> Vec<Outage> {
         let mut all = self.clone();
-        (0..self.nodes.len() as u32).for_each(|node| all.replace(at_ns, node, NodeState::default()));
+        NodeIndex::all(self.nodes.len()).for_each(|node| all.replace(at_ns, node, NodeState::default()));
         all.ended
     }
 

@@ -16,6 +16,7 @@ use cartwheel_core::version::Dot;
 
 use super::dots::IssuedDot;
 use super::{Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
 /// The number of finished requests that a coordinator remembers (`request_memory_max`, which no scenario sets).
@@ -24,8 +25,8 @@ const REQUESTS_REMEMBERED: u64 = 4_096;
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
     dots: Lookup<RequestId, Vec<DotRecord>>,
-    starts: BTreeMap<u32, u64>,
-    dots_issued: BTreeMap<u32, u64>,
+    starts: BTreeMap<NodeIndex, u64>,
+    dots_issued: BTreeMap<NodeIndex, u64>,
     /// The requests with several dots, each with whether its client had repeated it.
     done_twice: BTreeMap<RequestId, bool>,
     /// The number of such requests that the oracle has forgotten.
@@ -38,7 +39,7 @@ pub struct OncePerRequestOracle {
 #[derive(Clone, Copy, Debug)]
 struct DotRecord {
     at_ns: u64,
-    node: u32,
+    node: NodeIndex,
     start: u64,
     count: u64,
     dot: Dot,
@@ -46,7 +47,7 @@ struct DotRecord {
 
 impl OncePerRequestOracle {
     /// After a start, `node` does not remember earlier requests.
-    pub fn on_start(&mut self, node: u32) {
+    pub fn on_start(&mut self, node: NodeIndex) {
         *self.starts.entry(node).or_default() += 1;
     }
 
@@ -57,7 +58,7 @@ impl OncePerRequestOracle {
 
     /// `node` asks `to` to coordinate the request. After several requests, it may also coordinate one attempt itself.
     pub fn on_forward(&mut self, node: NodeId, to: NodeId, request: RequestId) {
-        let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| u64::from(made.node) == node.0);
+        let has_coordinated = |made: &Vec<DotRecord>| made.iter().any(|made| made.node.id() == node);
         let asked = self.times_asked.get(&(request, node)).copied().unwrap_or(0);
         let may_ask = asked > 1 || !self.dots.get(&request).is_some_and(has_coordinated);
         if may_ask && self.by_clients.get(&(request, node)).is_some() {
@@ -90,31 +91,31 @@ impl OncePerRequestOracle {
             findings.add(Promise::OncePerRequest, || {
                 let (at, before) = (seconds(at_ns), seconds(before));
                 format!(
-                    "n{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
+                    "{node} issued {dot} for {key} at {at}, although it had issued {first} for the same request \
                      at {before}"
                 )
             });
         } else if let Some(held) = held {
             findings.add(Promise::OncePerRequest, || {
                 let at = seconds(at_ns);
-                format!("n{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
+                format!("{node} issued {dot} for {key} at {at}, although it held {held} of the same request")
             });
-        } else if self.times_asked.get(&(request, NodeId(node.into()))).is_none() {
+        } else if self.times_asked.get(&(request, node.id())).is_none() {
             findings.add(Promise::OncePerRequest, || {
                 let who = made.first().map_or_else(
                     || {
                         "no client had sent a request with this id to it, or to a node that forwarded it"
                             .to_string()
                     },
-                    |made| format!("n{} had issued {} for the same request itself", made.node, made.dot),
+                    |made| format!("{} had issued {} for the same request itself", made.node, made.dot),
                 );
-                format!("n{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
+                format!("{node} issued {dot} for {key} at {}, although {who}", seconds(at_ns))
             });
         } else if let Some(DotRecord { node: other, dot: first, .. }) = made.first().filter(|_| !is_repeated)
         {
             findings.add(Promise::OncePerRequest, || {
                 let at = seconds(at_ns);
-                format!("n{node} issued {dot} for {key} at {at}, and n{other} {first}, although the client had sent the request once")
+                format!("{node} issued {dot} for {key} at {at}, and {other} {first}, although the client had sent the request once")
             });
         }
         if !made.is_empty() {
@@ -152,13 +153,13 @@ mod tests {
     fn issue(
         oracle: &mut OncePerRequestOracle,
         findings: &mut Findings,
-        node: u32,
+        number: u32,
         counter: u64,
         held: Option<Dot>,
     ) {
-        let dot = dot(node.into(), counter);
+        let (node, dot) = (NodeIndex::from_number(number), dot(number.into(), counter));
         let issued = IssuedDot { at_ns: counter * 1_000_000, node, key: &key(), dot, request: RequestId(9) };
-        oracle.on_client_request(NodeId(node.into()), issued.request);
+        oracle.on_client_request(node.id(), issued.request);
         oracle.on_dot_issued(issued, (held, true), |_| false, findings);
     }
 
@@ -167,8 +168,9 @@ mod tests {
         let (mut oracle, mut findings) =
             (OncePerRequestOracle::default(), Findings::new(Policy::KeepSiblings));
         let (request, names) = (RequestId(9), [1, 2, 3, 4].map(NodeId));
-        let made = |oracle: &mut OncePerRequestOracle, findings: &mut Findings, node: u32| {
-            let (at_ns, dot) = (u64::from(node) * 1_000_000, dot(node.into(), 1));
+        let made = |oracle: &mut OncePerRequestOracle, findings: &mut Findings, number: u32| {
+            let node = NodeIndex::from_number(number);
+            let (at_ns, dot) = (u64::from(number) * 1_000_000, dot(number.into(), 1));
             oracle.on_dot_issued(
                 IssuedDot { at_ns, node, key: &key(), dot, request },
                 (None, true),
@@ -194,7 +196,7 @@ mod tests {
         issue(&mut oracle, &mut findings, 1, 1, None);
         assert_eq!(oracle.done_twice_count(), 0);
         issue(&mut oracle, &mut findings, 2, 1, None);
-        oracle.on_start(1);
+        oracle.on_start(NodeIndex::FIRST);
         issue(&mut oracle, &mut findings, 1, 2, None);
         assert_eq!(findings.examples(Promise::OncePerRequest), [] as [&str; 0]);
         assert_eq!(oracle.done_twice_count(), 1);

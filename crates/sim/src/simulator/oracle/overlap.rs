@@ -23,8 +23,8 @@ use cartwheel_core::{Answer, Key};
 
 use super::reaped_tombstones::ReapedTombstones;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
-use crate::simulator::Process;
 use crate::simulator::lookup::Lookup;
+use crate::simulator::nodes::process::Process;
 use crate::simulator::workload::{Truth, WriteSet};
 
 #[derive(Debug, Default)]

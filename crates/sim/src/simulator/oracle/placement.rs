@@ -20,7 +20,8 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 
-use super::{ClusterSnapshot, Findings, Promise, name, seconds};
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 
 /// The maximum difference between the numbers of partitions that two members with equal shares keep. It is a measured
 /// value (see [`cartwheel_core::ring::claim_homes`]).
@@ -64,7 +65,9 @@ impl PlacementOracle {
 
     /// Checks at the end of a run that each record is at one of its homes. `ring` is the final ring of all nodes.
     pub fn finish(snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
-        for (node, process) in (0..).map(name).zip(snapshot.processes) {
+        for (node, process) in
+            NodeIndex::all(snapshot.processes.len()).map(NodeIndex::id).zip(snapshot.processes)
+        {
             let status = process.status().and_then(|status| status.cluster().status(node));
             if !process.exists || status.is_none_or(|status| status.is_gone()) {
                 continue;

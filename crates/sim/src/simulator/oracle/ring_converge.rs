@@ -16,7 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::membership::{Cluster, Members};
 
-use super::{ClusterSnapshot, Findings, Promise, name, seconds};
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct RingConvergeOracle {
@@ -89,7 +90,7 @@ impl RingConvergeOracle {
     }
 
     pub fn check_node(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
-        let process = &snapshot.processes[node.0 as usize - 1];
+        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
         let Some(running) = &process.node else { return };
         let now = MembershipView::of(process.starts, running.status().cluster());
         let before = self.views.insert(node, now.clone());
@@ -141,7 +142,10 @@ impl RingConvergeOracle {
 
 /// Returns the cluster state that each active member knows.
 fn serving_nodes<'a>(snapshot: &ClusterSnapshot<'a>) -> Vec<(NodeId, &'a Cluster)> {
-    let running = (0..).map(name).zip(snapshot.processes).filter(|(_, process)| process.exists);
+    let running = NodeIndex::all(snapshot.processes.len())
+        .map(NodeIndex::id)
+        .zip(snapshot.processes)
+        .filter(|(_, process)| process.exists);
     let status = running.filter_map(|(node, process)| Some((node, process.status()?)));
     status.filter(|(_, status)| status.serves()).map(|(node, status)| (node, status.cluster())).collect()
 }

@@ -15,6 +15,7 @@ use cartwheel_core::version::Siblings;
 use super::durable::{Claim, covers};
 use super::losses::Losses;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+use crate::node_index::NodeIndex;
 
 #[derive(Debug, Default)]
 pub struct RingStepOracle {
@@ -108,6 +109,6 @@ impl RingChange {
 
 /// Checks whether `node` was destroyed, or any node takes it for gone.
 fn is_gone(snapshot: &ClusterSnapshot<'_>, node: NodeId) -> bool {
-    !snapshot.processes[node.0 as usize - 1].exists
+    !snapshot.processes[NodeIndex::from_id(node).position()].exists
         || snapshot.statuses().any(|status| status.cluster().is_gone(node))
 }

@@ -12,6 +12,7 @@ use cartwheel_core::version::{Actor, Dot, Siblings, Version, VersionVector};
 
 use super::contexts::ContextOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
 use crate::simulator::workload::Truth;
 
 #[derive(Debug, Default)]
@@ -76,7 +77,7 @@ impl SiblingOracle {
 
     pub fn on_update(
         &self,
-        (snapshot, node): (&ClusterSnapshot<'_>, u32),
+        (snapshot, node): (&ClusterSnapshot<'_>, NodeIndex),
         key: &Key,
         (before, after): (&Siblings, &Siblings),
         is_done_twice: impl Fn(&Version) -> bool,
@@ -94,7 +95,7 @@ impl SiblingOracle {
                     findings.add(Promise::SiblingBound, || {
                         let (at, old, newer) = (seconds(snapshot.at_ns), old.dot, newer.dot);
                         format!(
-                            "n{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) since {at}, although \
+                            "{node} holds {old_id} ({old}) of {key} beside {newer_id} ({newer}) since {at}, although \
                              the client that wrote {newer_id} had read {old_id}"
                         )
                     });
@@ -127,7 +128,13 @@ mod tests {
         let after = siblings(&[version(dot(1, 1), &[], 1), version(dot(2, 1), &[], 2)]);
         let mut findings = Findings::new(Policy::KeepSiblings);
         let snapshot = history.snapshot(7_000_000);
-        oracle.on_update((&snapshot, 2), &key(), (&before, &after), |_| twice, &mut findings);
+        oracle.on_update(
+            (&snapshot, NodeIndex::from_number(2)),
+            &key(),
+            (&before, &after),
+            |_| twice,
+            &mut findings,
+        );
         findings.examples(Promise::SiblingBound).to_vec()
     }
 

@@ -1,15 +1,16 @@
 //! Checks the promise `TreeTruth`: each hash tree of a disk equals one that is newly built from the disk's records.
 
 use super::{Findings, Promise, seconds};
-use crate::simulator::disk::Disk;
+use crate::node_index::NodeIndex;
+use crate::simulator::nodes::disk::Disk;
 
 /// Checks all hash trees of `node` (counted from 1). `what` says when: `after a crash`.
-pub fn check(at_ns: u64, node: u32, what: &str, disk: &Disk, findings: &mut Findings) {
+pub fn check(at_ns: u64, node: NodeIndex, what: &str, disk: &Disk, findings: &mut Findings) {
     findings.count(Promise::TreeTruth, 1);
     for partition in disk.wrong_trees() {
         findings.add(Promise::TreeTruth, || {
             let (at, partition) = (seconds(at_ns), partition.0);
-            format!("the tree of partition {partition} at n{node} differs from its records at {at}, {what}")
+            format!("the tree of partition {partition} at {node} differs from its records at {at}, {what}")
         });
     }
 }
@@ -33,10 +34,10 @@ mod tests {
         let mut disk = Disk::new(StoreId(1), 8);
         disk.apply(Ticket(1), &key(), &merge(1)).unwrap();
         let mut findings = Findings::new(policy);
-        check(1_000_000, 3, "after a crash", &disk, &mut findings);
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
         assert_eq!(findings.examples(Promise::TreeTruth), [] as [&str; 0]);
         disk.forget_in_trees(&key());
-        check(1_000_000, 3, "after a crash", &disk, &mut findings);
+        check(1_000_000, NodeIndex::from_number(3), "after a crash", &disk, &mut findings);
         let partition = key().token().partition(8).0;
         let expected = format!(
             "the tree of partition {partition} at n3 differs from its records at 0.001 s, after a crash"

@@ -7,15 +7,16 @@ use cartwheel_core::version::{Siblings, Version};
 
 use super::dots::IssuedDot;
 use super::handoff::{HandoffOracle, Removal};
-use super::{ClusterSnapshot, Oracle, may_return, name};
+use super::{ClusterSnapshot, Oracle, may_return};
+use crate::node_index::NodeIndex;
 use crate::simulator::workload::Truth;
 
 impl Oracle {
-    /// The simulator calls this after a disk has applied an update. Here, `node` is counted from 0.
+    /// The simulator calls this after a disk has applied an update.
     pub fn on_update(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        node: u32,
+        node: NodeIndex,
         key: &Key,
         update: &Update,
         before: &Siblings,
@@ -23,7 +24,7 @@ impl Oracle {
     ) {
         match update {
             Update::Coordinate { write, past_entries_max, .. } => {
-                self.on_coordinated(snapshot, node + 1, key, write, before, change);
+                self.on_coordinated(snapshot, node, key, write, before, change);
                 let entries_max = *past_entries_max as usize;
                 self.siblings.on_coordinated(
                     &self.contexts,
@@ -37,33 +38,33 @@ impl Oracle {
                 return self.on_update(snapshot, node, key, coordinate, before, change);
             }
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
-                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node + 1));
+                let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
                 // An old copy holds deleted versions until its node finds out. They must not get anywhere else.
-                let is_old = self.outdated_disks.contains(&name(node));
+                let is_old = self.outdated_disks.contains(&node.id());
                 let states = (siblings, if is_old { siblings } else { &change.siblings });
                 let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
                 let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
-                reaped.on_merge(snapshot, name(node), key, states, may_return, findings);
+                reaped.on_merge(snapshot, node.id(), key, states, may_return, findings);
             }
             Update::Settle { home, delivered, settled } => {
                 let is_gone =
-                    *settled == LastHintAction::DropRecord && snapshot.disk(name(node)).read(key).is_empty();
+                    *settled == LastHintAction::DropRecord && snapshot.disk(node.id()).read(key).is_empty();
                 if before.digest() == *delivered {
-                    let removal = (Removal { node: name(node), key, state: before }, is_gone);
+                    let removal = (Removal { node: node.id(), key, state: before }, is_gone);
                     let (losses, findings) = (&self.known.losses, &mut self.findings);
                     self.handoff.on_hint_deleted(snapshot, losses, removal, *home, findings);
                 }
                 if is_gone {
-                    self.known.losses.on_copy_dropped(snapshot.at_ns, name(node), key);
-                    self.regular_reads.on_copy_lost(name(node), Some(key));
+                    self.known.losses.on_copy_dropped(snapshot.at_ns, node.id(), key);
+                    self.regular_reads.on_copy_lost(node.id(), Some(key));
                 }
             }
-            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: name(node), key, state: before }),
+            Update::Drop { .. } => self.on_drop(snapshot, Removal { node: node.id(), key, state: before }),
             Update::Owe { .. } | Update::Redirect { .. } | Update::Confirm => {}
             Update::Expire { .. } => self.version_drops.record(
                 snapshot.truth,
-                (snapshot.at_ns, node + 1),
+                (snapshot.at_ns, node),
                 before,
                 &[],
                 &change.siblings,
@@ -72,21 +73,15 @@ impl Oracle {
         if self.findings.one_value.period(key).is_some() {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
-            self.undo.on_update(
-                (snapshot, node + 1),
-                key,
-                incoming_writes,
-                &change.siblings,
-                &mut self.findings,
-            );
+            self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
         }
-        self.listing.on_key_changed(key, || snapshot.disk(name(node)).read(key));
+        self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
         let is_done_twice = |version: &Version| {
             self.once_per_request.is_excused(snapshot.truth.own_request(version.request, &version.value))
         };
         let states = (before, &change.siblings);
-        self.expiry.on_update((snapshot, name(node)), key, states, &mut self.findings);
-        self.siblings.on_update((snapshot, node + 1), key, states, is_done_twice, &mut self.findings);
+        self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
+        self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
     }
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
@@ -106,7 +101,7 @@ impl Oracle {
     fn on_coordinated(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        node: u32,
+        node: NodeIndex,
         key: &Key,
         write: &Write,
         before: &Siblings,
@@ -138,8 +133,8 @@ impl Oracle {
         }
         let keeps_one_value = self.findings.one_value.period(key).is_some();
         let is_forgotten = |since_ns| {
-            self.known.losses.is_lost_since(since_ns, name(node - 1), key)
-                || self.known.losses.is_dropped_since(since_ns, name(node - 1), key)
+            self.known.losses.is_lost_since(since_ns, node.id(), key)
+                || self.known.losses.is_dropped_since(since_ns, node.id(), key)
                 || id.is_some_and(|id| self.siblings.may_return(id))
                 || keeps_one_value
         };

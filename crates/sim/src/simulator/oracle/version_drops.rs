@@ -7,8 +7,9 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Dot, Siblings, Version};
 
 use super::seconds;
-use crate::simulator::clock::since_epoch;
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
+use crate::simulator::nodes::clock::since_epoch;
 use crate::simulator::workload::Truth;
 
 /// The first drop of each write, over all disks.
@@ -25,7 +26,7 @@ pub struct VersionDrops {
 #[derive(Debug)]
 struct VersionDrop {
     at_ns: u64,
-    node: u32,
+    node: NodeIndex,
     dot: Dot,
     written_at: WallTime,
     replacement: WriteId,
@@ -40,7 +41,7 @@ impl VersionDrops {
     pub fn record(
         &mut self,
         truth: &Truth,
-        (at_ns, node): (u64, u32),
+        (at_ns, node): (u64, NodeIndex),
         before: &Siblings,
         incoming: &[Version],
         after: &Siblings,
@@ -113,7 +114,7 @@ impl VersionDrop {
         let at = seconds(self.at_ns);
         if self.is_causal {
             format!(
-                "was dropped at n{node} at {at}, as if {replacement} had replaced it: its dot {dot} is in the past of \
+                "was dropped at {node} at {at}, as if {replacement} had replaced it: its dot {dot} is in the past of \
                  {replacement}, whose writer had never been shown it"
             )
         } else {
@@ -123,7 +124,7 @@ impl VersionDrop {
                 format!("{replacement_written_at} for {replacement}, {written_at} for {lost}")
             };
             format!(
-                "was dropped at n{node} at {at} in favour of {replacement}, whose writer had never been shown it: \
+                "was dropped at {node} at {at} in favour of {replacement}, whose writer had never been shown it: \
                  last-write-wins keeps the later clock ({clocks})"
             )
         }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 pub use mutate::mutate;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
+#[doc(hidden)]
 pub use crate::former_names::Kept;
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::streams::{Component, Streams};

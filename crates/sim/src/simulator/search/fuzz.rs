@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_check::Judgement;
 
+#[doc(hidden)]
+pub use crate::former_names::OnFailure;
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::search::corpus::{Corpus, GENERATION};
 use crate::views::report::Report;
@@ -37,9 +39,6 @@ pub enum FailurePolicy {
     /// The report of each failed run is kept.
     KeepGoing,
 }
-
-#[deprecated(note = "renamed to `FailurePolicy`")]
-pub use self::FailurePolicy as OnFailure;
 
 /// The part of the seeds that one of several machines runs: every `of`th seed, beginning with the `shard`th.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +90,9 @@ pub fn fuzz_by(
     let campaign = Mutex::new(Campaign::default());
     let work = || {
         while !stop.load(Ordering::Relaxed) {
-            let Some(seed) = next.lock().expect("no thread panics while it takes one").next() else { return };
+            let Some(seed) = next.lock().expect("no thread has panicked with the lock").next() else {
+                return;
+            };
             let report = panic::catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {
                 stop.store(true, Ordering::Relaxed);
                 panic!("the run of seed {seed} panicked");
@@ -101,7 +102,7 @@ pub fn fuzz_by(
             if !continues || (!report.expectations_hold && on_failure == FailurePolicy::Stop) {
                 stop.store(true, Ordering::Relaxed);
             }
-            campaign.lock().expect("no thread panics while it adds").add(report);
+            campaign.lock().expect("no thread has panicked with the lock").add(report);
         }
     };
     std::thread::scope(|scope| {
@@ -109,7 +110,7 @@ pub fn fuzz_by(
             scope.spawn(work);
         }
     });
-    let mut campaign = campaign.into_inner().expect("no thread panics while it adds");
+    let mut campaign = campaign.into_inner().expect("no thread has panicked with the lock");
     campaign.failures.sort_by_key(|report| report.seed);
     if on_failure == FailurePolicy::Stop {
         // All seeds below the first failing one were run. Later ones depend on the threads, so they are dropped.
@@ -163,13 +164,13 @@ pub fn fuzz_with_corpus_by(
         let campaign = fuzz_by(generation.into_iter(), threads, on_failure, run, |report| {
             counters_by_seed
                 .lock()
-                .expect("no thread panics while it notes")
+                .expect("no thread has panicked with the lock")
                 .insert(report.seed, report.counters.clone());
             let continue_after = progress(report);
             continues.fetch_and(continue_after, Ordering::Relaxed);
             continue_after
         });
-        corpus.learn(&counters_by_seed.into_inner().expect("no thread panics while it notes"), of_seed);
+        corpus.learn(&counters_by_seed.into_inner().expect("no thread has panicked with the lock"), of_seed);
         let has_failed = !campaign.failures.is_empty();
         for Report { seed, .. } in &campaign.failures {
             let scenario = of_seed(*seed);

@@ -8,6 +8,9 @@ use std::sync::Mutex;
 use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::{Found, museum::Shown};
 use crate::scenario::Scenario;
 use crate::simulator::search::fuzz::{FailurePolicy, fuzz};
 use crate::simulator::search::shrink::Symptom;
@@ -40,12 +43,6 @@ pub struct SearchResult {
     pub sim_seconds: f64,
 }
 
-#[deprecated(note = "renamed to `PlantedBugResult`")]
-pub type Shown = PlantedBugResult;
-
-#[deprecated(note = "renamed to `SearchResult`")]
-pub type Found = SearchResult;
-
 /// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
 /// planted bug.
 pub fn show(scenario: &Scenario) -> Option<PlantedBugResult> {
@@ -72,14 +69,14 @@ pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sy
         let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, of_seed, |report| {
             simulated_ns
                 .lock()
-                .expect("no thread panics while it notes")
+                .expect("no thread has panicked with the lock")
                 .insert(report.seed, report.simulated_ns);
             progress();
             true
         });
         let seed = campaign.failures.first()?.seed;
         if run(&swarm::scenario(seed), seed).expectations_hold {
-            let simulated_ns = simulated_ns.into_inner().expect("no thread panics while it notes");
+            let simulated_ns = simulated_ns.into_inner().expect("no thread has panicked with the lock");
             let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
             return Some(SearchResult { seeds: seed + 1, sim_seconds: ns as f64 / 1e9 });
         }

@@ -17,6 +17,9 @@ mod ddmin;
 mod steps;
 mod symptom;
 
+#[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
+pub use crate::former_names::Shrunk;
 use crate::scenario::{Probability, Scenario, Span};
 use crate::simulator::nemesis::Budget;
 use crate::views::report::Report;
@@ -33,9 +36,6 @@ pub struct ShrinkResult {
     pub symptom: Symptom,
     pub runs: u64,
 }
-
-#[deprecated(note = "renamed to `ShrinkResult`")]
-pub type Shrunk = ShrinkResult;
 
 /// Shrinks `scenario`, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
 /// It returns the smallest scenario found so far, or `None` if the run does not fail.

@@ -18,6 +18,7 @@ use super::client::{FinishedRequest, OutgoingRequest};
 use super::clients::Clients;
 use super::log::text;
 use super::{AttemptFailure, Truth};
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
@@ -115,7 +116,7 @@ impl Clients {
         if write.may_be_done || write.running > 0 {
             self.truth.mark_repeated(write.request);
         }
-        let (node, outcome) = (request.node as u32 + 1, Outcome::Unknown);
+        let (node, outcome) = (NodeIndex::from_position(request.node).number(), Outcome::Unknown);
         for entry in entries {
             entry.attempts.push(Attempt {
                 node,

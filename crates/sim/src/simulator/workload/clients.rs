@@ -17,6 +17,7 @@ use super::log::RequestLog;
 use super::removals::Removals;
 use super::value::Items;
 use super::{AttemptFailure, Tally, Truth};
+use crate::node_index::NodeIndex;
 use crate::scenario::{
     Counter, ExpirySpec, KindSpec, RequestSpec, Scenario, Sites, Span, UnusualVisit, VisitAction, VisitSpec,
     WorkloadSpec,
@@ -344,7 +345,7 @@ impl Clients {
                 if write.value == Value::Tombstone { check::Change::Delete } else { check::Change::Put };
             self.log.begin_write(client, key, write.id, change, write.seen.writes.iter().copied().collect());
         }
-        self.log.begin_attempt(client, node as usize - 1, sent_ns);
+        self.log.begin_attempt(client, NodeIndex::from_number(node).position(), sent_ns);
         state.pending = Some(PendingRequest {
             key,
             began_ns,
@@ -356,8 +357,8 @@ impl Clients {
             timeout,
             sent_id,
             is_lenient: false,
-            node: node as usize - 1,
-            route: (node as usize - 1, 0),
+            node: NodeIndex::from_number(node).position(),
+            route: (NodeIndex::from_number(node).position(), 0),
             maybe_done: false,
             action,
             sloppy: !strict,
@@ -383,7 +384,7 @@ impl Clients {
         pending.repetitions += 1;
         // The request does not last longer because its client is down.
         pending.down_ns += crash.lasts.ns();
-        pending.node = crash.node as usize - 1;
+        pending.node = NodeIndex::from_number(crash.node).position();
         pending.route = (pending.node, 0);
         pending.sent_ns += crash.after.ns() + crash.lasts.ns();
         self.log.begin_attempt(client, pending.node, pending.sent_ns);
@@ -394,7 +395,7 @@ impl Clients {
 
     /// Returns the request that `client` sends now, for the first attempt or for a retry.
     pub fn ask(&self, client: usize) -> OutgoingRequest {
-        let pending = self.clients[client].pending.as_ref().expect("a client asks during a visit");
+        let pending = self.clients[client].pending.as_ref().expect("the client has a pending request");
         let PendingRequest { node, sent_id: request, sloppy, primary, timeout, is_lenient, .. } = *pending;
         let write_options = WriteOptions { sloppy, pw: primary, ..WriteOptions::default() };
         let op = match &pending.action {
@@ -532,7 +533,7 @@ impl Clients {
         };
         let mut request = self.choose_request(client, false);
         if is_blind_delete {
-            request.node = node as u32 + 1;
+            request.node = NodeIndex::from_position(node).number();
         }
         NextStep::Ask(self.start_request(client, key, (now_ns, now_ns), action, request))
     }

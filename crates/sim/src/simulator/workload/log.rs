@@ -14,6 +14,7 @@ use cartwheel_core::version::{Dot, Siblings};
 use super::changes::{self, Effect, Path};
 use super::keyspace::Keyspace;
 use super::{Obsolete, Truth};
+use crate::node_index::NodeIndex;
 use crate::scenario::KindSpec;
 
 #[derive(Debug)]
@@ -134,7 +135,7 @@ impl RequestLog {
 
     /// This function and the next three do nothing while `client` reads. `node` is counted from 0.
     pub fn begin_attempt(&mut self, client: usize, node: usize, began_ns: u64) {
-        let (node, outcome) = (node as u32 + 1, Outcome::Unknown);
+        let (node, outcome) = (NodeIndex::from_position(node).number(), Outcome::Unknown);
         if let Some(attempts) = self.attempts(client) {
             attempts.push(Attempt { node, began_ns, ended_ns: u64::MAX, outcome, failure: None });
         }
@@ -161,7 +162,7 @@ impl RequestLog {
         if self.is_plain(key) && !state.is_empty() {
             let (reads, value) = (&mut self.histories[key].reads, versions(truth, state));
             if reads.last().is_none_or(|last| last.value != value) {
-                reads.push(Read { node: node as u32 + 1, ended_ns, value });
+                reads.push(Read { node: NodeIndex::from_position(node).number(), ended_ns, value });
             }
         }
     }
@@ -174,7 +175,7 @@ impl RequestLog {
         ended_ns: u64,
         state: &Siblings,
     ) {
-        let (node, first) = (node as u32 + 1, key * self.fields.len().max(1));
+        let (node, first) = (NodeIndex::from_position(node).number(), key * self.fields.len().max(1));
         for (history, value) in (first..).zip(self.readings(truth, key, state)) {
             self.histories[history].final_reads.push(Read { node, ended_ns, value });
         }

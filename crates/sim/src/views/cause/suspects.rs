@@ -134,7 +134,7 @@ impl Suspects<'_> {
     fn failures(&self, variants: &[Scenario], seeds: std::ops::Range<u64>) -> Option<Vec<u64>> {
         let jobs = Mutex::new(seeds.flat_map(|seed| (0..variants.len()).map(move |variant| (seed, variant))));
         let sums: Vec<AtomicU64> = variants.iter().map(|_| AtomicU64::new(0)).collect();
-        let next = || jobs.lock().expect("no thread panics with the lock").next();
+        let next = || jobs.lock().expect("no thread has panicked with the lock").next();
         let work = || {
             for (seed, index) in std::iter::from_fn(next).take_while(|_| (self.effort.may_continue)()) {
                 let (variant, seed) = (&variants[index], self.scenario.seed.unwrap_or(1).wrapping_add(seed));

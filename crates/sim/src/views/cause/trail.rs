@@ -8,6 +8,7 @@ use cartwheel_core::Key;
 use serde_json::Value;
 
 use super::Mentions;
+use crate::node_index::NodeIndex;
 use crate::scenario::Fault;
 use crate::shrink::Symptom;
 use crate::views::report::Report;
@@ -212,7 +213,7 @@ impl Event {
 /// Returns whether a fault names `node`, or strikes all nodes.
 pub fn strikes(fault: &Fault, node: Lane) -> bool {
     let nodes = fault.nodes();
-    nodes.is_empty() || nodes.iter().any(|number| Lane::Node(number - 1) == node)
+    nodes.is_empty() || nodes.iter().any(|number| Lane::Node(NodeIndex::from_number(*number).index()) == node)
 }
 
 /// `carts/cart-1` is not named by a sentence about `carts/cart-10`.

@@ -14,6 +14,7 @@ pub use self::data::json as events_json;
 pub use self::head::PageHead;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
 pub use crate::former_names::{Head, write_under};
 use crate::scenario::Scenario;
 use crate::views::cause::Cause;

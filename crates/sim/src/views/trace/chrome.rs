@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::describe::request_name;
 use super::recording::{Lane, Recording, RequestTrace, Step, StepKind};
+use crate::node_index::NodeIndex;
 use crate::views::words::join;
 
 /// Nodes are the processes from 1 on. Process 0 has a special meaning for the tools that read this format.
@@ -50,7 +51,7 @@ impl Events<'_> {
 fn pid(lane: Lane) -> u32 {
     match lane {
         Lane::World => WORLD_PID,
-        Lane::Node(node) => node + 1,
+        Lane::Node(node) => NodeIndex::new(node).number(),
         Lane::Client(_) => CLIENTS_PID,
     }
 }
@@ -67,7 +68,8 @@ fn us(ns: u64) -> f64 {
 fn names(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
     let about =
         |pid: u32, what: &str, args: Value| json!({"ph": "M", "pid": pid, "name": what, "args": args});
-    let nodes = (0..recording.nodes).map(|node| (node + 1, recording.lane_name(Lane::Node(node))));
+    let nodes = (0..recording.nodes)
+        .map(|node| (NodeIndex::new(node).number(), recording.lane_name(Lane::Node(node))));
     let others = [(WORLD_PID, "world".to_owned()), (CLIENTS_PID, "clients".to_owned())];
     for ((pid, name), place) in others.into_iter().chain(nodes).zip(0..) {
         events.put(&about(pid, "process_name", json!({"name": name})))?;
@@ -197,9 +199,9 @@ fn counters(recording: &Recording, events: &mut Events<'_>) -> io::Result<()> {
             &json!({"ph": "C", "pid": WORLD_PID, "name": "siblings of one key", "ts": ts, "args": siblings}),
         )?;
         for (node, hints) in sample.hints.iter().enumerate() {
-            events.put(
-                &json!({"ph": "C", "pid": node + 1, "name": "hints", "ts": ts, "args": {"held": hints}}),
-            )?;
+            let pid = NodeIndex::from_position(node).number();
+            events
+                .put(&json!({"ph": "C", "pid": pid, "name": "hints", "ts": ts, "args": {"held": hints}}))?;
         }
     }
     Ok(())

@@ -301,7 +301,7 @@ fn summary(message: &Message, truth: &Truth) -> (MessagePurpose, Summary) {
             membership("gossip-state", format!("{members} members, ring {ring}{}", readiness(*ready)))
         }
         Message::Swim(bytes) => membership("swim", format!("{} bytes", bytes.len())),
-        Message::Coverage(message) => (MessagePurpose::Replica, coverage(message)),
+        Message::Coverage(message) => (MessagePurpose::Replica, listing_message(message)),
     }
 }
 
@@ -332,7 +332,7 @@ fn listing_response(reply: &CoverageReply) -> String {
     }
 }
 
-fn coverage(message: &CoverageMessage) -> Summary {
+fn listing_message(message: &CoverageMessage) -> Summary {
     match message {
         CoverageMessage::Ask { scan, .. } => {
             ("list", Vec::new(), format!("{} in {} partitions", query(&scan.query), scan.partitions.len()))
@@ -361,8 +361,8 @@ fn replica(message: &ReplicaMessage, truth: &Truth) -> Summary {
             ("read-reply", Vec::new(), format!("the digest {:08x}", digest.0 >> 96))
         }
         ReplicaMessage::Write { key, siblings: state, owed, fence, .. } => {
-            let owed = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
-            ("write", vec![key.clone()], format!("{}{owed}, behind fence {fence}", siblings(state, truth)))
+            let hint = owed.map(|home| format!(", with a hint for {home}")).unwrap_or_default();
+            ("write", vec![key.clone()], format!("{}{hint}, behind fence {fence}", siblings(state, truth)))
         }
         ReplicaMessage::Confirm { key, digest, .. } => {
             ("confirm", vec![key.clone()], format!("is it {:08x}?", digest.0 >> 96))

@@ -9,6 +9,7 @@ use strum::{IntoStaticStr, VariantArray};
 
 use super::fields::Fields;
 use super::record_change::RecordChange;
+use crate::node_index::NodeIndex;
 use crate::scenario::Fault;
 
 /// The steps, messages, requests and faults of one run. [`Recording::write`] exports them for other tools.
@@ -86,7 +87,7 @@ pub(crate) enum Lane {
 
 impl Lane {
     pub fn of(node: NodeId) -> Self {
-        Self::Node(node.0 as u32 - 1)
+        Self::Node(NodeIndex::from_id(node).index())
     }
 }
 
@@ -94,7 +95,7 @@ impl fmt::Display for Lane {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::World => f.write_str("world"),
-            Self::Node(node) => write!(f, "n{}", node + 1),
+            Self::Node(node) => write!(f, "{}", NodeIndex::new(*node)),
             Self::Client(client) => write!(f, "c{}", client + 1),
         }
     }

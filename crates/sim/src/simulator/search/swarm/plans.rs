@@ -2,8 +2,9 @@
 
 use cartwheel_core::Quorum;
 
+use super::cluster::settle;
+use super::pick;
 use super::shapes::{has_rollback, hurry, resize};
-use super::{pick, settle};
 use crate::scenario::{Fault, QuorumSpec, Scenario, Span};
 use crate::simulator::streams::Stream;
 

@@ -2,7 +2,8 @@
 
 use cartwheel_core::Quorum;
 
-use super::{damage, old_copies, pick, settle, tenths};
+use super::cluster::settle;
+use super::{damage, old_copies, pick, tenths};
 use crate::scenario::{
     ArrivalSpec, ClusterSpec, Fault, KindSpec, Latency, NemesisSpec, NetworkSpec, PopularitySpec,
     Probability, QuorumSpec, Scenario, Span,

@@ -10,6 +10,7 @@ use cartwheel_core::ring::Ring;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::node_index::NodeIndex;
 use crate::views::trace::recording::{Detail, StepKind};
 use crate::views::trace::{Lane, MessageOutcome, MessagePurpose, Recording, Step, request_name};
 use crate::views::words::join;
@@ -193,7 +194,7 @@ fn frame(recording: &Recording) -> Value {
     let events =
         (1..).zip(&recording.steps).filter(|(_, step)| step.what == StepKind::Fault).map(|(seq, _)| seq);
     let faults = recording.faults.iter().zip(events).map(|(it, seq): (_, u64)| {
-        let nodes: Vec<u32> = it.nodes.iter().map(|number| number - 1).collect();
+        let nodes: Vec<u32> = it.nodes.iter().map(|number| NodeIndex::from_number(*number).index()).collect();
         json!({ "name": it.name, "text": it.text, "at": us(it.at_ns), "until": us(it.until_ns), "nodes": nodes, "seq": seq })
     });
     let downs = recording
@@ -219,7 +220,8 @@ fn frame(recording: &Recording) -> Value {
 }
 
 fn ring(at_ns: u64, ring: &Ring, n: u8, keys: &[&Key]) -> Value {
-    let lanes = |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| node.0 - 1));
+    let lanes =
+        |nodes: &[NodeId]| Value::from_iter(nodes.iter().map(|node| NodeIndex::from_id(*node).index()));
     let partitions: Vec<_> = keys.iter().map(|key| ring.partition(key.token())).collect();
     let mut lists = BTreeMap::new();
     for partition in &partitions {

@@ -1,0 +1,57 @@
+//! Converts between the three ways to name a node: its index from 0, its number from 1, and its id.
+
+use std::fmt;
+
+use cartwheel_core::id::NodeId;
+
+/// The place of a node among those of a run. Scenarios and judges use its number, and the core uses its id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct NodeIndex(u32);
+
+impl NodeIndex {
+    pub const FIRST: Self = Self(0);
+
+    pub const fn new(index: u32) -> Self {
+        Self(index)
+    }
+
+    pub const fn from_position(position: usize) -> Self {
+        Self(position as u32)
+    }
+
+    pub const fn from_number(number: u32) -> Self {
+        Self(number - 1)
+    }
+
+    pub const fn from_id(id: NodeId) -> Self {
+        Self::from_number(id.0 as u32)
+    }
+
+    pub fn all(count: usize) -> impl Iterator<Item = Self> {
+        (0..count).map(Self::from_position)
+    }
+
+    /// Digests, seeds and recordings contain this value, which counts from 0.
+    pub const fn index(self) -> u32 {
+        self.0
+    }
+
+    /// Returns the place of the node in a list with one entry for each node.
+    pub const fn position(self) -> usize {
+        self.0 as usize
+    }
+
+    pub const fn number(self) -> u32 {
+        self.0 + 1
+    }
+
+    pub const fn id(self) -> NodeId {
+        NodeId(self.number() as u64)
+    }
+}
+
+impl fmt::Display for NodeIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.id().fmt(f)
+    }
+}

@@ -1,0 +1,134 @@
+//! Orders the events by time. Events of the same time keep the order in which they were scheduled.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+
+use slab::Slab;
+
+/// An event is due soon if at most this time is left.
+const SOON_NS: u64 = 50_000_000;
+/// If [`Queue::soon`] has this many events, further events go to the heap.
+const SOON_EVENTS_MAX: usize = 32;
+
+/// Future events of type `E`. The heap moves only small entries, and the events stay where they are in memory. The
+/// functions that move an event are inlined, because a call would copy it once more.
+#[derive(Debug)]
+pub struct Queue<E> {
+    /// Most events are due soon after they are scheduled. A short list orders these faster than the heap does. Its last
+    /// entry is the earliest.
+    soon: Vec<Entry>,
+    heap: BinaryHeap<Reverse<Entry>>,
+    /// The time of the event that was removed last.
+    now_ns: u64,
+    events: Slab<E>,
+    seq: u64,
+}
+
+/// The time of an event (64 bits), its sequence number (40) and its slot in [`Queue::events`] (24), in one number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry(u128);
+
+impl Entry {
+    const SLOT_BITS: u32 = 24;
+    const SEQ_BITS: u32 = 40;
+
+    fn new(at: u64, seq: u64, slot: usize) -> Self {
+        assert!(seq < 1 << Self::SEQ_BITS, "the run has more events than sequence numbers");
+        assert!(slot < 1 << Self::SLOT_BITS, "the queue holds more events than it has slots");
+        Self(u128::from(at) << 64 | u128::from(seq << Self::SLOT_BITS | slot as u64))
+    }
+
+    fn at(self) -> u64 {
+        (self.0 >> 64) as u64
+    }
+
+    fn slot(self) -> usize {
+        self.0 as usize & ((1 << Self::SLOT_BITS) - 1)
+    }
+}
+
+impl<E> Queue<E> {
+    pub fn new() -> Self {
+        Self { soon: Vec::new(), now_ns: 0, heap: BinaryHeap::new(), events: Slab::new(), seq: 0 }
+    }
+
+    /// `at` is in nanoseconds. Events of the same time keep their order.
+    #[inline(always)]
+    pub fn push(&mut self, at: u64, event: E) {
+        let slot = self.events.insert(event);
+        self.schedule(at, slot);
+    }
+
+    fn schedule(&mut self, at: u64, slot: usize) {
+        self.seq += 1;
+        let entry = Entry::new(at, self.seq, slot);
+        if at.saturating_sub(self.now_ns) > SOON_NS || self.soon.len() == SOON_EVENTS_MAX {
+            return self.heap.push(Reverse(entry));
+        }
+        let mut place = self.soon.len();
+        self.soon.push(entry);
+        while place > 0 && self.soon[place - 1].at() <= at {
+            self.soon[place] = self.soon[place - 1];
+            place -= 1;
+        }
+        self.soon[place] = entry;
+    }
+
+    /// The events come in no particular order.
+    pub fn iter(&self) -> impl Iterator<Item = (u64, &E)> {
+        let entries = self.soon.iter().chain(self.heap.iter().map(|Reverse(entry)| entry));
+        entries.map(|entry| (entry.at(), &self.events[entry.slot()]))
+    }
+
+    /// Removes the events for which `keep` returns false.
+    pub fn retain(&mut self, keep: impl Fn(&E) -> bool) {
+        self.events.retain(|_, event| keep(event));
+        self.soon.retain(|entry| self.events.contains(entry.slot()));
+        self.heap.retain(|Reverse(entry)| self.events.contains(entry.slot()));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.events.is_empty()
+    }
+
+    pub fn next_time(&self) -> Option<u64> {
+        let later = self.heap.peek().map(|Reverse(entry)| entry.at());
+        self.soon.last().map_or(later, |soon| Some(soon.at().min(later.unwrap_or(u64::MAX))))
+    }
+
+    #[inline(always)]
+    pub fn pop(&mut self) -> Option<E> {
+        let entry =
+            match self.soon.pop_if(|soon| self.heap.peek().is_none_or(|Reverse(later)| *soon < *later)) {
+                Some(soon) => soon,
+                None => self.heap.pop()?.0,
+            };
+        self.now_ns = entry.at();
+        Some(self.events.remove(entry.slot()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+
+    cartwheel_laws::laws! {
+        /// Each step schedules an event, and some also remove one.
+        fn events_leave_by_time_and_then_in_the_order_of_their_arrival(steps: Vec<(u8, u8)>) -> bool {
+            let (mut queue, mut model, mut now) = (Queue::new(), BTreeSet::new(), 0);
+            for (number, (delay, choice)) in steps.into_iter().enumerate() {
+                let at = now + u64::from(delay % 8) * SOON_NS / 4;
+                queue.push(at, number);
+                model.insert((at, number));
+                if choice % 4 == 0 && let Some((at, number)) = model.pop_first() {
+                    assert_eq!((queue.next_time(), queue.pop()), (Some(at), Some(number)));
+                    now = at;
+                }
+            }
+            queue.iter().count() == model.len()
+                && std::iter::from_fn(|| queue.next_time().zip(queue.pop())).eq(model)
+                && queue.is_empty()
+        }
+    }
+}

@@ -1,0 +1,251 @@
+//! Carries the requests and listings of clients to the nodes, and their responses back.
+
+pub mod application;
+pub(super) mod calls;
+pub(super) mod listings;
+
+use cartwheel_core::coverage::{CoverageOp, CoverageRequest};
+use cartwheel_core::id::CallId;
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
+
+use self::calls::{Call, call_expires_ns};
+use super::Simulator;
+use super::agenda::Event;
+use super::agenda::event_seeds::{EventPlace, Subject};
+use super::judging::failures::failure_of;
+use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Span};
+
+impl Simulator<'_> {
+    pub fn begin_visit(&mut self, client: usize) {
+        match (self.agenda.is_fault_phase(), &self.host) {
+            (true, Some(_)) => self.begin_application_visit(client),
+            (true, None) => {
+                let request = self.clients.begin(client, self.agenda.now());
+                self.send_request(client, request);
+            }
+            (false, Some(_)) => {}
+            (false, None) => self.clients.end_visits(client, self.scenario.duration.ns()),
+        }
+    }
+
+    pub fn send_request(&mut self, client: usize, ask: OutgoingRequest) -> CallId {
+        let call = self.calls.next_id();
+        let node = NodeIndex::from_position(ask.node);
+        let seed = self.agenda.seed(EventPlace::Request { node }, Subject::key(&ask.key));
+        let [distance, _] = self.network.sites.round_trip(client, ask.node);
+        let arrives_ns = self.agenda.now()
+            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        // The client of an application has its own timeouts.
+        let from_ns =
+            if self.host.is_some() { arrives_ns.max(self.scenario.duration.ns()) } else { arrives_ns };
+        let expires_ns = call_expires_ns(self.scenario, from_ns, ask.timeout);
+        self.calls.insert(
+            call,
+            Call {
+                client,
+                node,
+                key: ask.key.clone(),
+                needs: None,
+                ring: None,
+                offered_to: Vec::new(),
+                without_room: Vec::new(),
+                has_met_size_limit: false,
+                has_reached_node: false,
+                expires_ns,
+                seed,
+            },
+        );
+        let timeout = ask.timeout.map(Span::duration);
+        let request = ClientRequest { call, request: ask.request, key: ask.key, op: ask.op, timeout };
+        self.record(|recorder, snapshot| recorder.record_request(snapshot, client, node, &request));
+        if let Some(after) = ask.crash_after {
+            self.agenda.schedule(after.ns(), Event::ClientCrash { call });
+        }
+        if let [true, _] = self.network.cuts_off(client, node) {
+            self.lose_client_message(call, expires_ns);
+            return call;
+        }
+        self.agenda.schedule_at(arrives_ns, Event::Request { node, request: Box::new(request) });
+        if self.nodes[node].paused_until_ns > self.agenda.now() {
+            self.agenda.schedule_at(expires_ns, Event::ClientTimeout { call });
+        }
+        call
+    }
+
+    pub fn on_request(&mut self, node: NodeIndex, request: ClientRequest) {
+        if self.nodes[node].node.is_none() {
+            return self.break_connection(request.call);
+        }
+        if let Some(call) = self.calls.get_mut(request.call) {
+            call.has_reached_node = true;
+            if let ClientOp::Put { options, .. } | ClientOp::Update { options, .. } = &request.op
+                && let Some(status) = self.nodes[node].status()
+            {
+                call.needs = Needs::of_write(options, &status.effective_props_of_key(&request.key)).ok();
+                call.ring = Some(status.cluster().ring.clone());
+            }
+        }
+        self.nodes[node].client_requests += 1;
+        self.handle(node, Input::Client(request));
+    }
+
+    /// `None`: the connection breaks, which also takes a while to notice.
+    pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(call) else {
+            return self.rest.final_reads.on_response(self.agenda.now(), &mut self.clients, call, result);
+        };
+        let seed = self.agenda.reply_seed(seed, u8::from(result.is_some()));
+        if let [_, true] = self.network.cuts_off(client, node) {
+            return self.lose_client_message(call, expires_ns);
+        }
+        let [_, distance] = self.network.sites.round_trip(client, node.position());
+        let at = self.agenda.now()
+            + self.scenario.network.client_latency().sample_with(distance, &mut seed.draws());
+        self.agenda.schedule_at(at, Event::Response { call, result });
+    }
+
+    pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.record(|recorder, snapshot| recorder.record_response(snapshot, call, result.as_ref()));
+        let id = call;
+        let Some(call @ Call { client, has_reached_node, .. }) = self.calls.remove(id) else { return };
+        if self.host.is_some() {
+            return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
+        }
+        match &result {
+            Some(Err(error)) => self.explain_failure(&call, Some(error)),
+            None if has_reached_node => {
+                self.note_abandoned_attempt(client);
+                self.explain_failure(&call, None);
+            }
+            _ => {}
+        }
+        if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
+            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - began);
+        }
+        let next = self.clients.on_response(client, self.agenda.now(), result, has_reached_node);
+        self.schedule_client(client, next);
+    }
+
+    pub fn schedule_client(&mut self, client: usize, next: NextStep) {
+        self.measure_finished_request();
+        match next {
+            NextStep::Ask(ask) => _ = self.send_request(client, ask),
+            NextStep::Think(pause) => self.agenda.schedule(pause, Event::Visit { client }),
+            NextStep::Rest => {}
+        }
+    }
+
+    /// Call this if the node of `call` is down.
+    pub fn break_connection(&mut self, call: CallId) {
+        self.record(|recorder, snapshot| recorder.record_broken_connection(snapshot, call));
+        self.respond(call, None);
+    }
+
+    /// The client notices nothing, and waits until its attempt expires. If its timeout is long, it gives up a usual timeout after
+    /// all faults have ended, as a connection does that has lost its packets.
+    fn lose_client_message(&mut self, call: CallId, expires_ns: u64) {
+        self.record(|recorder, _| recorder.record_lost_client_message(call));
+        self.meter.count(Counter::ClientMessagesLost);
+        let latest_ns = call_expires_ns(self.scenario, self.scenario.duration.ns(), None);
+        self.agenda
+            .schedule_at(expires_ns.min(latest_ns).max(self.agenda.now()), Event::ClientTimeout { call });
+    }
+
+    /// After its restart, the client repeats the request.
+    pub fn crash_client(&mut self, call: CallId) {
+        let Some(client) = self.abandon_call(call) else { return };
+        self.record(|recorder, snapshot| recorder.record_client_crash(snapshot, call));
+        let downtime = self.clients.on_crash(client);
+        self.agenda.schedule(downtime, Event::ClientRestart { client });
+    }
+
+    /// Removes a call whose client does not wait for the response. Its node may still work on it.
+    fn abandon_call(&mut self, call: CallId) -> Option<usize> {
+        let Call { client, .. } = self.calls.remove(call)?;
+        self.note_abandoned_attempt(client);
+        Some(client)
+    }
+
+    fn note_abandoned_attempt(&mut self, client: usize) {
+        let timeout_ns = self.clients.ask(client).timeout.map_or(0, Span::ns);
+        self.checkpoints.note_abandoned_attempt(timeout_ns);
+    }
+
+    /// Ends an attempt, unless the client has received the response. The node may carry out the request later, but the
+    /// client ignores the response.
+    pub fn expire_call(&mut self, call: CallId) {
+        if self.host.is_some() {
+            let Some(running) = self.calls.remove(call) else { return };
+            self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
+            return self.end_application_call(call, &running, Err(AttemptFailure::Disconnected), true);
+        }
+        let Some(client) = self.abandon_call(call) else { return };
+        self.record(|recorder, snapshot| recorder.record_client_timeout(snapshot, call));
+        let timeout = ClientError::Timeout { needed: 1, got: 0 };
+        let next = self.clients.on_response(client, self.agenda.now(), Some(Err(timeout)), true);
+        self.schedule_client(client, next);
+    }
+
+    /// Tells the client of a failed write what the write would have needed. Without `error`, the connection broke.
+    fn explain_failure(&mut self, call: &Call, error: Option<&ClientError>) {
+        if let Some(failure) =
+            failure_of(self.scenario, &self.nodes, call, &self.clients.ask(call.client), error)
+        {
+            self.clients.explain_failure(call.client, failure);
+        }
+    }
+
+    fn measure_finished_request(&mut self) {
+        let Some(request) = self.clients.finished.take() else { return };
+        let staleness = self.meter.measure_request(&self.clients, &self.oracle, &request);
+        self.audience.pass_operation_on(self.agenda.now(), &self.clients, &self.network, &request, staleness);
+    }
+
+    /// Starts the next listing of the first phase, and schedules the one after it.
+    pub fn begin_regular_listing(&mut self) {
+        let Some(spec) = self.scenario.listing else { return };
+        if !self.agenda.is_fault_phase() {
+            return;
+        }
+        self.agenda.schedule(spec.every.ns(), Event::BeginListing);
+        let number = self.calls.listings.begun();
+        let nodes = u64::from(self.scenario.cluster.nodes);
+        let call = self.calls.next_id();
+        self.begin_listing(call, NodeIndex::new((number % nodes) as u32), number / nodes);
+    }
+
+    /// Does nothing if the node has restarted.
+    pub fn continue_listing(&mut self, node: NodeIndex, start: u32, call: CallId) {
+        if self.nodes[node].starts == start {
+            self.handle(node, Input::Coverage(CoverageRequest { call, op: CoverageOp::Next }));
+        }
+    }
+
+    /// Starts the next listing of the final round, if none is running. It returns whether the final round is complete.
+    pub fn finish_listings(&mut self) -> bool {
+        if self.scenario.listing.is_none() {
+            return true;
+        }
+        let Some(number) = self.calls.listings.next_final(self.scenario) else {
+            return self.calls.listings.are_complete();
+        };
+        let nodes = self.nodes.serving();
+        if let Some(node) = nodes.get(number as usize % nodes.len().max(1)) {
+            // The node may reply at once, so the call must be known before.
+            let call = self.calls.next_id();
+            self.calls.listings.set_final_call(call);
+            self.begin_listing(call, *node, number);
+        }
+        false
+    }
+
+    fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
+        if let Some(request) =
+            self.calls.listings.begin(&self.nodes, call, node, listings::query(self.scenario, number))
+        {
+            self.handle(node, Input::Coverage(request));
+        }
+    }
+}

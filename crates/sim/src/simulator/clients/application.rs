@@ -1,0 +1,339 @@
+//! Lets the visits of an application take the place of a scenario's workload. `cartwheel-app` is built on this.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use cartwheel_core::coverage::{
+    CoverageError, CoverageOp, CoverageReply, CoverageRequest, Entry, Indexer, Listing,
+};
+use cartwheel_core::datatype::Op;
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::membership::PlanError;
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Input, Key, Status};
+
+use super::calls::Call;
+use crate::node_index::NodeIndex;
+use crate::scenario::{AppVisit, Scenario, Span};
+use crate::simulator::Simulator;
+use crate::simulator::agenda::Event;
+use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
+use crate::simulator::judging::failures::failure_of;
+use crate::simulator::observers::Observers;
+pub use crate::simulator::search::shrink::application::shrink;
+pub use crate::simulator::workload::AttemptFailure;
+use crate::simulator::workload::{AppAttempt, NextStep, OutgoingRequest};
+use crate::views::report::Report;
+pub use crate::views::trace::operation_in_words;
+
+/// The application chooses a ticket for each thing that it waits for.
+pub type Ticket = u64;
+
+pub trait Application {
+    /// Returns the names of the visits, of which the simulator draws one each time.
+    fn visits(&self) -> &[String];
+
+    /// Returns the function that finds the index entries of a value.
+    fn indexer(&self) -> Indexer;
+
+    /// The time to settle begins only when the application is idle, so it must limit its visits itself.
+    fn is_busy(&self) -> bool;
+
+    fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput);
+}
+
+#[derive(Debug)]
+pub enum AppInput {
+    Start,
+    Visit(AppVisit),
+    Woken(Ticket),
+    Executed(Ticket, Result<Answer, AttemptFailure>),
+    Listed(Ticket, Result<Vec<Entry>, CoverageError>),
+    Changed(Ticket, Result<(), PlanError>),
+    /// All faults have ended, and all homes agree.
+    Converged,
+}
+
+/// The way from a client to a node and back, with the nanoseconds that it takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Link {
+    Open(u64),
+    /// The node is down.
+    Refused(u64),
+    Cut,
+}
+
+/// Runs the cluster and the faults of `scenario`, which must come from [`Scenario::for_application`]. It also returns the run as a
+/// scenario that lists all its visits and faults.
+pub fn run<'a>(
+    scenario: &'a Scenario,
+    seed: u64,
+    application: &'a mut dyn Application,
+    observers: Observers<'a>,
+) -> (Report, Scenario) {
+    let mut simulator = Simulator::new(scenario, seed, observers);
+    simulator.clients.serve_application();
+    simulator.oracle.data_types.is_of_application = true;
+    let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());
+    for visit in &scenario.app_visit {
+        listed.entry(visit.client as usize - 1).or_default().push(visit.clone());
+    }
+    listed.values_mut().for_each(|visits| visits.sort_by_key(|visit| std::cmp::Reverse(visit.at)));
+    simulator.host = Some(Box::new(Host {
+        application: Some(application),
+        indexer,
+        listed,
+        visits: Vec::new(),
+        attempts: BTreeMap::new(),
+        calls: BTreeMap::new(),
+        entries: BTreeMap::new(),
+        last_input_ns: 0,
+        has_converged: false,
+    }));
+    simulator.run();
+    let fault = simulator.faults.spelled_out(scenario);
+    let app_visit = std::mem::take(&mut simulator.host().visits);
+    simulator.clients.complete_application_writes(&simulator.oracle.data_types.destroyed);
+    (
+        simulator.finish(seed),
+        Scenario { seed: Some(seed), app_visit, fault, nemesis: None, ..scenario.clone() },
+    )
+}
+
+/// The simulator's side of an application.
+pub(crate) struct Host<'a> {
+    /// This is `None` while the application handles an input.
+    application: Option<&'a mut dyn Application>,
+    pub indexer: Indexer,
+    /// The remaining visits of each client, if the scenario lists them. The next one comes last.
+    listed: BTreeMap<usize, Vec<AppVisit>>,
+    visits: Vec<AppVisit>,
+    attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
+    /// The running listings and changes of properties, each with its node and the number of its start.
+    calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
+    entries: BTreeMap<CallId, Vec<Entry>>,
+    last_input_ns: u64,
+    has_converged: bool,
+}
+
+/// An application sees this of the run. Clients and nodes are counted from 0. All results come later, as an [`AppInput`].
+pub struct Cluster<'s, 'a>(&'s mut Simulator<'a>);
+
+impl Cluster<'_, '_> {
+    pub fn now_ns(&self) -> u64 {
+        self.0.agenda.now()
+    }
+
+    /// Returns `None` while the node is down.
+    pub fn status(&self, node: u32) -> Option<Status<'_>> {
+        self.0.nodes[NodeIndex::new(node)].status()
+    }
+
+    /// Returns whether all running members take requests, and know the same bucket types and properties.
+    pub fn is_ready(&self) -> bool {
+        let mut founders = (0..self.0.scenario.cluster.nodes).filter_map(|node| self.status(node));
+        founders.all(|status| status.serves()) && self.0.nodes.cluster_states_agree()
+    }
+
+    /// Lets a client make its next visit.
+    pub fn resume(&mut self, client: usize) {
+        let (now, simulator) = (self.0.agenda.now(), &mut *self.0);
+        let pause = if simulator.scenario.app_visit.is_empty() {
+            let NextStep::Think(pause) = simulator.clients.think(client, now) else { return };
+            pause
+        } else {
+            let Some(visit) = simulator.host().listed.get(&client).and_then(|visits| visits.last()) else {
+                return;
+            };
+            visit.at.ns().saturating_sub(now)
+        };
+        simulator.agenda.schedule(pause, Event::Visit { client });
+    }
+
+    pub fn count_visit(&mut self, has_succeeded: bool) {
+        self.0.clients.count_visit(has_succeeded);
+    }
+
+    pub fn wake(&mut self, ticket: Ticket, after_ns: u64) {
+        self.0.tell_application(after_ns, AppInput::Woken(ticket));
+    }
+
+    pub fn link(&mut self, client: usize, node: u32) -> Link {
+        let node = NodeIndex::new(node);
+        let simulator = &mut *self.0;
+        if simulator.network.cuts_off(client, node).contains(&true) {
+            return Link::Cut;
+        }
+        let seed = simulator.agenda.seed(EventPlace::Request { node }, Subject::number(0));
+        let (latency, mut draws) = (simulator.scenario.network.client_latency(), seed.draws());
+        let distances = simulator.network.sites.round_trip(client, node.position());
+        let round_trip_ns = distances.map(|distance| latency.sample_with(distance, &mut draws)).iter().sum();
+        let process = &simulator.nodes[node];
+        match process.node {
+            Some(_) => {
+                Link::Open(round_trip_ns + process.paused_until_ns.saturating_sub(simulator.agenda.now()))
+            }
+            None => Link::Refused(round_trip_ns),
+        }
+    }
+
+    /// Sends one attempt of a request. The result is for [`abandon`](Self::abandon).
+    pub fn execute(
+        &mut self,
+        ticket: Ticket,
+        (client, node): (usize, u32),
+        (request, key, op): (RequestId, Key, ClientOp),
+        timeout: Option<Duration>,
+    ) -> CallId {
+        let simulator = &mut *self.0;
+        let timeout = timeout.map(|it| Span::from_ns(u64::try_from(it.as_nanos()).unwrap_or(u64::MAX)));
+        let sent = OutgoingRequest { node: node as usize, request, key, op, crash_after: None, timeout };
+        let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
+        let call = simulator.send_request(client, attempt.request.clone());
+        simulator.host().attempts.insert(call, (ticket, attempt));
+        call
+    }
+
+    /// The client no longer waits for the response. Its node may still carry the request out.
+    pub fn abandon(&mut self, call: CallId) {
+        self.0.expire_call(call);
+    }
+
+    /// No result comes if the node stops meanwhile.
+    pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
+        let node = NodeIndex::new(node);
+        let (call, op) = (self.begin_call(ticket, node), CoverageOp::Begin(Box::new(listing)));
+        self.0.handle(node, Input::Coverage(CoverageRequest { call, op }));
+    }
+
+    /// No result comes if the node stops meanwhile.
+    pub fn change(&mut self, ticket: Ticket, node: u32, op: AdminOp) {
+        let node = NodeIndex::new(node);
+        let call = self.begin_call(ticket, node);
+        self.0.handle(node, Input::Admin(AdminRequest { call, op }));
+    }
+
+    fn begin_call(&mut self, ticket: Ticket, node: NodeIndex) -> CallId {
+        let (call, start) = (self.0.calls.next_id(), self.0.nodes[node].starts);
+        self.0.host().calls.insert(call, (ticket, node, start));
+        call
+    }
+}
+
+/// Only such a write must succeed whenever W nodes can be reached. Any other may have to read first.
+fn is_unconditional(op: &ClientOp) -> bool {
+    match op {
+        ClientOp::Put { options, .. } => options.condition.is_none(),
+        ClientOp::Update { op: Op::Set(op), context, .. } => context.is_some() || op.removes.is_empty(),
+        ClientOp::Update { op: Op::Map(_), context, .. } => context.is_some(),
+        ClientOp::Update { .. } | ClientOp::Merge { .. } | ClientOp::Get(_) => true,
+    }
+}
+
+impl<'a> Simulator<'a> {
+    fn host(&mut self) -> &mut Host<'a> {
+        self.host.as_mut().expect("the run has an application")
+    }
+
+    pub fn tell_application(&mut self, after_ns: u64, input: AppInput) {
+        self.agenda.schedule(after_ns, Event::Application(Box::new(input)));
+    }
+
+    pub fn run_application(&mut self, input: AppInput) {
+        self.host().last_input_ns = self.agenda.now();
+        let application =
+            self.host().application.take().expect("the application is not handling another input");
+        application.handle(&mut Cluster(self), input);
+        self.host().application = Some(application);
+    }
+
+    pub fn is_application_busy(&self) -> bool {
+        self.host.as_ref().and_then(|host| host.application.as_ref()).is_some_and(|it| it.is_busy())
+    }
+
+    /// Returns whether the cluster still has time to settle at `at_ns`, because the application has worked until lately.
+    pub fn has_application_delayed_settling(&self, at_ns: u64) -> bool {
+        let is_recent = |host: &Host<'_>| at_ns <= host.last_input_ns + self.scenario.settle.ns();
+        self.is_application_busy() || self.host.as_deref().is_some_and(is_recent)
+    }
+
+    /// Returns whether the application has seen the converged cluster. The final reads must come after its last writes.
+    pub fn finish_application(&mut self) -> bool {
+        let is_new = self.host.as_mut().is_some_and(|host| !std::mem::replace(&mut host.has_converged, true));
+        if is_new {
+            self.run_application(AppInput::Converged);
+        }
+        !is_new
+    }
+
+    pub fn begin_application_visit(&mut self, client: usize) {
+        let at = Span::from_ns(self.agenda.now());
+        let listed = self.host().listed.get_mut(&client).and_then(Vec::pop);
+        let visit = listed.map(|visit| AppVisit { at, ..visit }).unwrap_or_else(|| {
+            let drawn = self.clients.draw(client);
+            let host = self.host();
+            let names = host.application.as_ref().map_or(&[][..], |it| it.visits());
+            let name = names[(drawn >> 32) as usize % names.len()].clone();
+            AppVisit {
+                at,
+                client: client as u32 + 1,
+                name,
+                id: host.visits.len() as u64 + 1,
+                seed: drawn as u32,
+            }
+        });
+        self.host().visits.push(visit.clone());
+        self.run_application(AppInput::Visit(visit));
+    }
+
+    /// `call` has just left the running calls.
+    pub fn end_application_call(
+        &mut self,
+        id: CallId,
+        call: &Call,
+        result: Result<Answer, AttemptFailure>,
+        is_abandoned: bool,
+    ) {
+        let Some((ticket, attempt)) = self.host().attempts.remove(&id) else { return };
+        let failure = match &result {
+            _ if !is_unconditional(&attempt.request.op) => None,
+            Err(AttemptFailure::Error(
+                ClientError::Invalid(_) | ClientError::NoType | ClientError::Refused(_),
+            )) => None,
+            Err(AttemptFailure::Error(error)) => {
+                failure_of(self.scenario, &self.nodes, call, &attempt.request, Some(error))
+            }
+            Err(AttemptFailure::Disconnected) if !is_abandoned => {
+                failure_of(self.scenario, &self.nodes, call, &attempt.request, None)
+            }
+            _ => None,
+        };
+        if result.is_ok() {
+            self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - attempt.began_ns);
+        }
+        self.clients.end_application_attempt(attempt, self.agenda.now(), result.as_ref(), failure);
+        self.measure_finished_request();
+        self.tell_application(0, AppInput::Executed(ticket, result));
+    }
+
+    pub fn on_application_listing(&mut self, reply: &CoverageReply) {
+        let (Some(host), call) = (&mut self.host, reply.call) else { return };
+        let Some(&(ticket, node, start)) = host.calls.get(&call) else { return };
+        let mut entries = host.entries.remove(&call).unwrap_or_default();
+        if let Ok(part) = &reply.result {
+            entries.extend(part.entries.iter().cloned());
+            if !part.is_last {
+                host.entries.insert(call, entries);
+                return self.agenda.schedule(0, Event::ContinueListing { node, start, call });
+            }
+        }
+        host.calls.remove(&call);
+        let result = reply.result.as_ref().map(|_| entries).map_err(Clone::clone);
+        self.tell_application(0, AppInput::Listed(ticket, result));
+    }
+
+    pub fn on_application_change(&mut self, reply: &AdminReply) {
+        if let Some((ticket, ..)) = self.host.as_mut().and_then(|host| host.calls.remove(&reply.call)) {
+            self.tell_application(0, AppInput::Changed(ticket, reply.result.clone().map(drop)));
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Keeps the calls to nodes that wait for a response.
+//!
+//! Only a paused node or a lost message can exceed the time limit of a client: otherwise the node responds in time, or the
+//! connection breaks.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::{Event as CoreEvent, Key, Needs};
+
+use super::listings::Listings;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Scenario, Span};
+use crate::simulator::agenda::event_seeds::EventSeed;
+use crate::simulator::agenda::{Agenda, Event};
+
+/// The time that a client waits in addition to the timeout of its request, so that a node can report a timeout itself.
+const RESPONSE_TIME_NS: u64 = 100_000_000;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Call {
+    pub client: usize,
+    pub node: NodeIndex,
+    pub key: Key,
+    /// A write needs this quorum, according to the properties that its node knew when it arrived.
+    pub needs: Option<Needs>,
+    /// The ring that the node knew when a write arrived.
+    pub ring: Option<Ring>,
+    /// The numbers of the nodes that were asked to coordinate a write of the key meanwhile.
+    pub offered_to: Vec<u32>,
+    /// The numbers of the nodes that have refused a hint for the key meanwhile.
+    pub without_room: Vec<u32>,
+    /// This is true if a node has refused a write of the key meanwhile, because of the size of its siblings.
+    pub has_met_size_limit: bool,
+    pub has_reached_node: bool,
+    /// The client gives up at this time if the node is paused.
+    pub expires_ns: u64,
+    /// The random numbers of the response are derived from this seed of the request.
+    pub seed: EventSeed,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Calls {
+    running: BTreeMap<CallId, Call>,
+    pub listings: Listings,
+    begun: u64,
+}
+
+impl Calls {
+    /// Clients, operators and the final reads share one sequence of ids.
+    pub fn next_id(&mut self) -> CallId {
+        self.begun += 1;
+        CallId(self.begun)
+    }
+
+    pub fn insert(&mut self, id: CallId, call: Call) {
+        self.running.insert(id, call);
+    }
+
+    pub fn get(&self, id: CallId) -> Option<&Call> {
+        self.running.get(&id)
+    }
+
+    pub fn get_mut(&mut self, id: CallId) -> Option<&mut Call> {
+        self.running.get_mut(&id)
+    }
+
+    pub fn remove(&mut self, id: CallId) -> Option<Call> {
+        self.running.remove(&id)
+    }
+
+    pub fn received_by(&self, node: NodeIndex) -> Vec<CallId> {
+        let received = self.running.iter().filter(|(_, call)| call.node == node && call.has_reached_node);
+        received.map(|(id, _)| *id).collect()
+    }
+
+    /// Lets clients give up their pending calls to `node`, which has just been paused, when these expire.
+    pub fn schedule_timeouts(&mut self, agenda: &mut Agenda, node: NodeIndex) {
+        for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
+            agenda.schedule_at((*expires_ns).max(agenda.now()), Event::ClientTimeout { call: *call });
+        }
+    }
+
+    /// Notes for the running writes of a key which nodes deal with them.
+    pub fn observe_writes(&mut self, node: NodeIndex, event: &CoreEvent) {
+        let (CoreEvent::Forwarded { key, .. }
+        | CoreEvent::HintRefused { key, .. }
+        | CoreEvent::SiblingRefused { key, .. }) = event
+        else {
+            return;
+        };
+        let is_write_of_key = |call: &&mut Call| call.needs.is_some() && call.key == *key;
+        for call in self.running.values_mut().filter(is_write_of_key) {
+            match event {
+                CoreEvent::Forwarded { to, .. } if call.node == node => {
+                    call.offered_to.push(NodeIndex::from_id(*to).number());
+                }
+                CoreEvent::HintRefused { .. } => call.without_room.push(node.number()),
+                CoreEvent::SiblingRefused { .. } => call.has_met_size_limit = true,
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Returns when a client gives up an attempt that reaches its node at `arrives_ns`.
+pub fn call_expires_ns(scenario: &Scenario, arrives_ns: u64, timeout: Option<Span>) -> u64 {
+    let timeout = timeout.unwrap_or(scenario.cluster.request_timeout);
+    arrives_ns.saturating_add(timeout.ns()).saturating_add(RESPONSE_TIME_NS)
+}

@@ -1,0 +1,164 @@
+//! Simulates clients that list all keys of a bucket, or all buckets. During the first phase of the run, listings start
+//! at regular intervals. When the cluster has converged, everything is listed once more. `oracle/listing.rs` checks the
+//! results.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cartwheel_core::Key;
+use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Listing, Part, Query, Span};
+use cartwheel_core::id::CallId;
+
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Scenario};
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::ending::final_reads::FinalReads;
+use crate::simulator::nodes::Nodes;
+use crate::simulator::observers::meter::Meter;
+use crate::simulator::operator::settings::bucket_of;
+use crate::simulator::workload::Clients;
+
+/// The time that a client needs to process a part of a listing.
+const PART_NS: u64 = 3_000_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct Listings {
+    begun: u64,
+    /// The running listings, each with its node and the number of its start.
+    running: BTreeMap<CallId, (NodeIndex, u32)>,
+    /// The listings after the convergence. `None`: the cluster has not converged yet.
+    final_round: Option<FinalRound>,
+}
+
+/// The final round lists each bucket, and the buckets themselves, until each listing has succeeded once.
+#[derive(Debug, Default)]
+struct FinalRound {
+    /// The numbers of the listings that have not succeeded yet.
+    remaining: Vec<u64>,
+    call: Option<CallId>,
+    /// The names that the running listing has returned so far.
+    names: BTreeSet<Bytes>,
+    /// The node and the names of each successful listing, by its number.
+    results: BTreeMap<u64, (NodeIndex, BTreeSet<Bytes>)>,
+}
+
+impl Listings {
+    pub fn begun(&self) -> u64 {
+        self.begun
+    }
+
+    /// Returns `None` if the node is down.
+    pub fn begin(
+        &mut self,
+        nodes: &Nodes,
+        call: CallId,
+        node: NodeIndex,
+        query: Query,
+    ) -> Option<CoverageRequest> {
+        self.begun += 1;
+        nodes[node].node.as_ref()?;
+        self.running.insert(call, (node, nodes[node].starts));
+        let listing = Listing { query, after: None, limit: None, timeout: None };
+        Some(CoverageRequest { call, op: CoverageOp::Begin(Box::new(listing)) })
+    }
+
+    pub fn on_reply(&mut self, agenda: &mut Agenda, meter: &mut Meter, reply: &CoverageReply) {
+        let Some((node, start)) = self.running.get(&reply.call).copied() else { return };
+        if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
+            && round.call == Some(reply.call)
+        {
+            round.names.extend(part.entries.iter().map(|entry| entry.key.clone()));
+        }
+        match &reply.result {
+            Ok(Part { is_last: false, .. }) => {
+                agenda.schedule(PART_NS, Event::ContinueListing { node, start, call: reply.call });
+                return;
+            }
+            Ok(_) => meter.count(Counter::Listings),
+            Err(_) => meter.count(Counter::ListingsFailed),
+        }
+        self.running.remove(&reply.call);
+        if let Some(round) = self.final_round.as_mut().filter(|round| round.call == Some(reply.call)) {
+            round.call = None;
+            let names = std::mem::take(&mut round.names);
+            if let Some(number) = round.remaining.pop_if(|_| reply.result.is_ok()) {
+                round.results.insert(number, (node, names));
+            }
+        }
+    }
+
+    /// Returns the number of the next listing of the final round, unless one is running.
+    pub fn next_final(&mut self, scenario: &Scenario) -> Option<u64> {
+        let remaining = (0..queries(scenario)).collect();
+        let round = self.final_round.get_or_insert(FinalRound { remaining, ..FinalRound::default() });
+        round.remaining.last().copied().filter(|_| round.call.is_none())
+    }
+
+    pub fn set_final_call(&mut self, call: CallId) {
+        self.final_round.get_or_insert_default().call = Some(call);
+    }
+
+    pub fn are_complete(&self) -> bool {
+        self.final_round.as_ref().is_some_and(|round| round.remaining.is_empty())
+    }
+
+    /// Returns the listings of keys of the final round, each beside what the final reads have found.
+    pub fn final_listings(
+        &self,
+        scenario: &Scenario,
+        clients: &Clients,
+        reads: &FinalReads,
+    ) -> Vec<cartwheel_check::Listing> {
+        // A listing asks one home of each key. If nothing makes the homes agree, it may differ from a get.
+        let is_comparable = reads.are_complete() && scenario.cluster.converges();
+        let Some(round) = self.final_round.as_ref().filter(|_| is_comparable) else {
+            return Vec::new();
+        };
+        let (keys, buckets) = (clients.keys(), scenario.workload.buckets);
+        let compare = |(number, (node, names)): (&u64, &(NodeIndex, BTreeSet<Bytes>))| {
+            let of_bucket = (*number as usize..keys.len()).step_by(buckets as usize);
+            let (found, deleted): (Vec<usize>, Vec<usize>) = of_bucket
+                .filter(|key| clients.log.is_written(*key))
+                .partition(|key| reads.found.contains(key));
+            let bucket = keys[*number as usize].bucket();
+            cartwheel_check::Listing {
+                node: node.number(),
+                listed: names.iter().map(|name| Key::new(bucket, name).to_string()).collect(),
+                found: found.into_iter().map(|key| keys[key].to_string()).collect(),
+                deleted: deleted.len() as u64,
+            }
+        };
+        round.results.range(..u64::from(buckets)).map(compare).collect()
+    }
+}
+
+/// Returns the query of a listing: the keys of each bucket in turn, then the buckets, and so on again.
+pub fn query(scenario: &Scenario, number: u64) -> Query {
+    let number = number % queries(scenario);
+    if number == u64::from(scenario.workload.buckets) {
+        return Query::Buckets { bucket_type: Bytes::from_static(Key::DEFAULT_TYPE) };
+    }
+    Query::Keys { bucket: bucket_of(scenario, number as u32), span: Span::default() }
+}
+
+fn queries(scenario: &Scenario) -> u64 {
+    u64::from(scenario.workload.buckets) + 1
+}
+
+/// Returns an index entry with the id of the write, so that the runs also use the indexes.
+pub(crate) fn indexer(value: &Bytes) -> Vec<(Bytes, Bytes)> {
+    let Some(id) = value.first_chunk::<8>() else { return Vec::new() };
+    vec![(Bytes::from_static(b"write"), Bytes::copy_from_slice(id))]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_indexed_by_their_write() {
+        let entry = (Bytes::from_static(b"write"), Bytes::from_static(b"12345678"));
+        assert_eq!(indexer(&Bytes::from_static(b"12345678 and more")), [entry]);
+        assert_eq!(indexer(&Bytes::from_static(b"short")), []);
+    }
+}

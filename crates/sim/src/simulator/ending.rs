@@ -1,0 +1,262 @@
+//! Ends a run. Without faults, the cluster must converge until no work is pending and replicas agree. In the phase of
+//! rest that follows, its nodes must find nothing to repair.
+//!
+//! The phase of rest begins with the final reads. Then the simulator reads keys, without any client. In scenarios without
+//! anti-entropy, it also does so before the cluster has converged, because only read repair can make the homes agree.
+
+pub(super) mod final_reads;
+mod pending_work;
+
+use std::time::Duration;
+
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::read_policy::ReadPolicy;
+use cartwheel_core::{ClientOp, ClientRequest, Input, Quorum, ReadOptions};
+use strum::VariantArray;
+
+use self::final_reads::FinalReads;
+use self::pending_work::{STORAGE_REQUESTS, work_in_cluster};
+use super::Simulator;
+use super::agenda::Event;
+use super::judging::promises;
+use crate::node_index::NodeIndex;
+use crate::scenario::Promise;
+use crate::views::report::Report;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Nodes read their disks at fixed intervals, for example to find old tombstones. If a check meets nothing but such reads, the
+/// next one comes later by this time. Otherwise, all checks could meet them.
+const CHECK_SHIFT: Duration = Duration::from_micros(1_700);
+
+/// The number of keys to read after each check, in scenarios where only read repair can make the homes converge.
+const KEYS_PER_CHECK: u64 = 10;
+
+/// The maximum time, besides the phase of rest, in which nodes may still find something to do after converging.
+const ACTIVITY_NS_MAX: u64 = 60_000_000_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct RestPhase {
+    /// The time at which the cluster had converged.
+    began_ns: Option<u64>,
+    has_drained: bool,
+    is_over: bool,
+    reads: u64,
+    pub final_reads: FinalReads,
+}
+
+impl RestPhase {
+    pub fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    pub fn has_begun(&self) -> bool {
+        self.began_ns.is_some()
+    }
+
+    /// Clients have stopped once the simulator reads keys, so all later gets are its own.
+    pub fn has_read_keys(&self) -> bool {
+        self.reads > 0
+    }
+}
+
+impl Simulator<'_> {
+    /// Checks whether the cluster has converged, and does the next step towards the end of the run.
+    pub fn check_convergence(&mut self) {
+        let cluster = &self.scenario.cluster;
+        let needs_reads = cluster.read_repair && !cluster.anti_entropy;
+        let mut interval = CHECK_INTERVAL;
+        if self.meter.converged_ns.is_none() && self.clients.is_quiet() && self.all_keys_agree() {
+            self.meter.converged_ns = Some(self.agenda.now());
+        }
+        if self.rest.has_begun() {
+            self.continue_rest();
+        } else if self.pending_work().next().is_none() {
+            self.report_drained();
+            if self.homes_agree() && self.finish_application() && self.finish_listings() {
+                self.begin_rest();
+            } else if needs_reads {
+                self.read_keys(KEYS_PER_CHECK);
+            }
+        } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
+            interval += CHECK_SHIFT;
+        }
+        if !self.rest.is_over {
+            self.agenda.schedule(interval.as_nanos() as u64, Event::CheckConvergence);
+        }
+    }
+
+    fn homes_agree(&self) -> bool {
+        !self.scenario.cluster.converges() || self.all_keys_agree()
+    }
+
+    fn all_keys_agree(&self) -> bool {
+        let ring = self.nodes.latest_ring();
+        self.clients.keys().iter().all(|key| self.nodes.homes_agree_on(&ring, key))
+    }
+
+    /// Describes everything that must end before the cluster can have converged, in a few words each.
+    fn pending_work(&self) -> impl Iterator<Item = String> {
+        let users = [
+            ("clients wait", self.clients.is_quiet() && !self.is_application_busy()),
+            ("operators wait", self.operator.is_idle()),
+        ];
+        let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
+        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes))
+    }
+
+    /// Tells the oracles that no work is pending, when this is so for the first time.
+    fn report_drained(&mut self) {
+        if !std::mem::replace(&mut self.rest.has_drained, true) {
+            let ring = self.nodes.latest_ring();
+            self.inform(|oracle, snapshot| oracle.on_drained(snapshot, &ring));
+        }
+    }
+
+    /// Call this when all homes agree.
+    fn begin_rest(&mut self) {
+        self.rest.began_ns = Some(self.agenda.now());
+        self.oracle.rest.on_converged(self.agenda.now());
+        self.continue_rest();
+    }
+
+    /// Reads some keys. It ends the run after the final reads and enough rest, or after the maximum time.
+    fn continue_rest(&mut self) {
+        let rest_ns = if self.scenario.cluster.converges() { self.scenario.rest.ns() } else { 0 };
+        let is_overdue =
+            self.rest.began_ns.is_some_and(|ns| self.agenda.now() > ns + rest_ns + ACTIVITY_NS_MAX);
+        // The run must not end while members pass on a new state of the cluster.
+        let mut may_end = self.continue_final_reads() && (rest_ns > 0 || self.nodes.cluster_states_agree());
+        // Without anti-entropy, the run has not waited for tombstones, so some homes may just have reaped one. With it, a
+        // final read may have dropped a sibling under last-write-wins, and only on the first `n_val` homes.
+        if may_end && !self.homes_agree() {
+            if !self.scenario.cluster.anti_entropy {
+                self.read_keys(KEYS_PER_CHECK);
+            }
+            may_end = false;
+        }
+        if !may_end || rest_ns == 0 {
+            self.rest.is_over = may_end || is_overdue;
+            return;
+        }
+        // Each key is read about twice during the phase.
+        let checks = (rest_ns / 2 / CHECK_INTERVAL.as_nanos() as u64).max(1);
+        self.read_keys((self.clients.keys().len() as u64).div_ceil(checks));
+        if is_overdue || self.agenda.now() >= self.oracle.rest.last_work_ns + rest_ns {
+            self.oracle.on_rest_over(self.agenda.now(), rest_ns);
+            self.rest.is_over = true;
+        }
+    }
+
+    /// Each key is always read through the same node, as by a client that knows only one node.
+    fn read_keys(&mut self, count: u64) {
+        let nodes = self.nodes.serving();
+        // A get repairs only the homes that it has asked.
+        let r =
+            if self.scenario.read_policy() == ReadPolicy::AllAtOnce { Quorum::Default } else { Quorum::All };
+        for _ in 0..count {
+            let Some(key) = (self.rest.reads as usize).checked_rem(self.clients.keys().len()) else { return };
+            let Some(node) = nodes.get(key % nodes.len().max(1)).copied() else { return };
+            let call = self.calls.next_id();
+            self.read_key(call, node, key, ReadOptions { r, ..ReadOptions::default() });
+        }
+    }
+
+    fn read_key(&mut self, call: CallId, node: NodeIndex, key: usize, options: ReadOptions) {
+        self.rest.reads += 1;
+        // Request ids of clients never get this high.
+        let request = RequestId(u128::MAX - u128::from(self.rest.reads));
+        let (key, op) = (self.clients.keys()[key].clone(), ClientOp::Get(options));
+        self.handle(node, Input::Client(ClientRequest { call, request, key, op, timeout: None }));
+    }
+
+    /// Starts further reads, and returns whether all keys have been read.
+    fn continue_final_reads(&mut self) -> bool {
+        let keys = self.rest.final_reads.next_keys(&self.clients);
+        let nodes = if keys.is_empty() { Vec::new() } else { self.nodes.serving() };
+        // If nothing makes the homes agree, only all of them together have the state of a key.
+        let r = if self.scenario.cluster.converges() { Quorum::Default } else { Quorum::All };
+        for key in keys {
+            let call = self.calls.next_id();
+            let node = nodes.get(call.0 as usize % nodes.len().max(1)).copied().unwrap_or(NodeIndex::FIRST);
+            self.rest.final_reads.begin(call, key, node);
+            let options = ReadOptions { r, sloppy: false, notfound_ok: Some(true), ..ReadOptions::default() };
+            self.read_key(call, node, key, options);
+        }
+        self.rest.final_reads.are_complete()
+    }
+
+    /// A run is over when the cluster has converged or the time limit of the scenario is reached.
+    pub fn is_over(&self) -> bool {
+        // The phase of rest has its own end, which can be after the time limit.
+        let is_time_up = self.agenda.stop_at_ns >= self.time_limit_ns() && !self.rest.has_begun();
+        self.rest.is_over || is_time_up || self.agenda.is_empty()
+    }
+
+    /// A run that is not over ends where it was stopped.
+    pub fn end_ns(&self) -> u64 {
+        if self.rest.is_over {
+            self.agenda.now()
+        } else if self.is_over() {
+            self.time_limit_ns()
+        } else {
+            self.agenda.stop_at_ns
+        }
+    }
+
+    fn time_limit_ns(&self) -> u64 {
+        self.scenario.duration.ns() + self.scenario.settle.ns()
+    }
+
+    /// Gives the observers what they still wait for, and judges the run.
+    pub fn finish(mut self, seed: u64) -> Report {
+        self.audience.pass_last_part_on(&self.agenda, self.end_ns());
+        self.audience.pass_scenario_on(self.scenario, seed, &self.clients, &self.faults);
+        let (gets, puts) = self.clients.requests();
+        let (checkpoints, mut evidence) = self.evidence();
+        let verdict = evidence.check_disks(checkpoints);
+        let unfinished = self.unfinished();
+        let listings =
+            self.calls.listings.final_listings(self.scenario, &self.clients, &self.rest.final_reads);
+        let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
+        let mut judgement = self.evidence().1.judge_guarantees(listings);
+        judgement.add(&earlier);
+        let findings = &self.oracle.findings;
+        findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));
+        let report = Report {
+            judgement,
+            build: crate::BUILD.into(),
+            missed_faults: self.faults.log.missed_faults(),
+            oracles: Promise::VARIANTS.iter().map(|it| (it.to_string(), findings.ruling(*it))).collect(),
+            promises: promises(self.scenario, &self.oracle),
+            scenario: self.scenario.name.clone(),
+            seed,
+            flaw: self.scenario.flaw.map(|flaw| flaw.to_string()),
+            simulated_ns: self.agenda.now(),
+            events: self.agenda.events(),
+            messages_sent: self.network.sent,
+            gets,
+            puts,
+            hints_left: self.nodes.hints_left(),
+            unfinished,
+            measurements: self.meter.measurements(self.scenario, &self.nodes, &self.network, &self.clients),
+            acked_writes: self.checkpoints.acked_writes,
+            lost_writes: self.checkpoints.lost.count,
+            lost: self.checkpoints.lost.examples,
+            ..self.meter.into_report(self.agenda.now())
+        };
+        report.judge(verdict, self.scenario, self.clients.keys().len() as u64)
+    }
+
+    fn unfinished(&self) -> Vec<String> {
+        let unread = self.rest.final_reads.missing();
+        let unread = (unread > 0).then(|| format!("{unread} keys cannot be read"));
+        let mut work: Vec<String> =
+            if self.rest.is_over { Vec::new() } else { self.pending_work().collect() };
+        if work.is_empty() && !self.rest.is_over && self.homes_agree() {
+            work.push("no check found the cluster idle, with all its listings done".into());
+        }
+        work.extend(unread);
+        work
+    }
+}

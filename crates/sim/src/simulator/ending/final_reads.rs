@@ -1,0 +1,61 @@
+//! Reads each key that clients have written once more, after the cluster has converged. The judges of the guarantees
+//! know the final state only from these reads.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::{Answer, ClientError};
+
+use crate::node_index::NodeIndex;
+use crate::simulator::workload::Clients;
+
+/// More reads at the same time could overload a node.
+const READS_MAX: usize = 256;
+
+#[derive(Debug, Default)]
+pub(crate) struct FinalReads {
+    /// The keys that were not read yet. This is `None` until the reads begin.
+    unread: Option<Vec<usize>>,
+    /// The key and the node of each read that is under way.
+    running: BTreeMap<CallId, (usize, NodeIndex)>,
+    /// The keys that have a value.
+    pub found: BTreeSet<usize>,
+}
+
+impl FinalReads {
+    /// Returns the number of keys that no read has returned since the reads began.
+    pub fn missing(&self) -> usize {
+        self.unread.as_ref().map_or(0, Vec::len) + self.running.len()
+    }
+
+    pub fn are_complete(&self) -> bool {
+        self.unread.is_some() && self.missing() == 0
+    }
+
+    /// Takes as many unread keys as may be read now.
+    pub fn next_keys(&mut self, clients: &Clients) -> Vec<usize> {
+        let written = || (0..clients.keys().len()).filter(|key| clients.log.is_written(*key)).collect();
+        let unread = self.unread.get_or_insert_with(written);
+        unread.split_off(unread.len().saturating_sub(READS_MAX - self.running.len()))
+    }
+
+    pub fn begin(&mut self, call: CallId, key: usize, node: NodeIndex) {
+        self.running.insert(call, (key, node));
+    }
+
+    /// Does nothing unless `call` is a final read. A read that has failed is repeated later.
+    pub fn on_response(
+        &mut self,
+        now_ns: u64,
+        clients: &mut Clients,
+        call: CallId,
+        result: Option<Result<Answer, ClientError>>,
+    ) {
+        let Some((key, node)) = self.running.remove(&call) else { return };
+        let Some(Ok(answer)) = result else { return self.unread.get_or_insert_default().push(key) };
+        if answer.siblings.is_found() {
+            self.found.insert(key);
+        }
+        clients.add_final_read(key, node.position(), now_ns, &answer);
+    }
+}

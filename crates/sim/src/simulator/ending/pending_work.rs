@@ -1,0 +1,96 @@
+//! Describes the work in the cluster that must end before it can have converged.
+
+use std::collections::BTreeSet;
+use std::iter;
+
+use cartwheel_core::Status;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::time::WallTime;
+
+use crate::node_index::NodeIndex;
+use crate::scenario::Scenario;
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::nodes::Nodes;
+use crate::simulator::nodes::process::Process;
+use crate::views::words::seconds;
+
+pub const STORAGE_REQUESTS: &str = "storage requests";
+
+/// The iterator is lazy, because most callers only ask whether there is any work.
+pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
+    let existing = nodes.indexed().filter(|(process, _)| process.exists);
+    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, nodes, process, node));
+    // This check comes last, because it is the slowest.
+    let disagree = iter::once_with(|| nodes.cluster_states_agree())
+        .filter(|agree| !agree)
+        .map(|_| "nodes disagree on the cluster's state".to_owned());
+    of_nodes.chain(changes_under_way(agenda, nodes)).chain(disagree)
+}
+
+/// Describes the messages that can still change data or members. Their senders may have forgotten them long ago.
+fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
+    agenda.iter().filter_map(|(due_ns, event)| {
+        let (what, to) = match event {
+            Event::Request { node, .. } => ("a client's request", node),
+            Event::Deliver { to, message, .. } => match message {
+                Message::Forward(_) => ("a forwarded put", to),
+                Message::Replica(ReplicaMessage::Write { .. }) => ("the state of a key", to),
+                Message::Reap(_) => ("a message about tombstones", to),
+                Message::Membership(MembershipMessage::State { .. }) => ("the state of the cluster", to),
+                _ => return None,
+            },
+            _ => return None,
+        };
+        let is_received = !nodes[*to].is_gone();
+        is_received.then(|| format!("{what} is on its way to {to} until {}", seconds(due_ns)))
+    })
+}
+
+/// Counts the running members that the failure detector of a member still takes for failed.
+fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
+    let is_live =
+        |node: &NodeId| status.cluster().is_active(*node) && !nodes[NodeIndex::from_id(*node)].is_gone();
+    let failed: BTreeSet<NodeId> =
+        status.suspected().into_iter().chain(status.down()).filter(is_live).collect();
+    if is_live(&status.node()) { failed.len() } else { 0 }
+}
+
+fn work_of(
+    scenario: &Scenario,
+    nodes: &Nodes,
+    process: &Process,
+    node: NodeIndex,
+) -> impl Iterator<Item = String> + use<> {
+    let counts = process.status().map(|status| {
+        let cluster = &scenario.cluster;
+        // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
+        let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
+        let will_expire = || {
+            let has_sweeper = scenario.expiry.is_some() && !process.is_gone();
+            has_sweeper && !process.disk.scan_expired(WallTime(u64::MAX), 1).records.is_empty()
+        };
+        [
+            ("hints", process.disk.hints()),
+            // This total must be zero, too: a node cannot leave the cluster while it counts hints.
+            ("hints by its own count", status.hints().iter().map(|(_, total)| total.keys as usize).sum()),
+            ("requests", status.requests_running()),
+            (STORAGE_REQUESTS, status.storage_in_flight()),
+            ("exchanges to fetch missing data", status.fetches()),
+            ("partitions to hand over", status.handoff_open()),
+            ("records to mend", status.mending()),
+            ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
+            ("or more values that will expire", usize::from(will_expire())),
+            ("pending membership updates", usize::from(!status.membership_idle())),
+            (
+                "unfinished departures",
+                usize::from(status.cluster().status(status.node()) == Some(MemberStatus::Leaving)),
+            ),
+            ("live members that it suspects or considers down", misjudged_members(nodes, &status)),
+        ]
+    });
+    let down = counts.is_none().then(|| format!("{node} is down"));
+    let work = counts.into_iter().flatten().filter(|(_, count)| *count > 0);
+    down.into_iter().chain(work.map(move |(what, count)| format!("{node} has {count} {what}")))
+}

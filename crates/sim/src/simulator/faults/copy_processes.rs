@@ -1,0 +1,221 @@
+//! Simulates copy processes. Such a process has the name of a running node, and runs on a copy of that node's disk.
+//!
+//! Peers accept only one of the two processes, by [`PeerAdmission`], like the driver of a real node. While they hear
+//! from the original, they reject the copy, which must do no harm. If the original has been silent for too long, a peer
+//! accepts the copy. The node then continues with the disk of the copy, as if an old disk had been restored, because
+//! the oracles know only one disk per node.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::membership::{BootId, PeerAdmission};
+use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::time::Instant;
+use cartwheel_core::{Input, Node, Outbox, Output};
+
+use super::fault_log::Strike;
+use crate::node_index::NodeIndex;
+use crate::scenario::Span;
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::network::Network;
+use crate::simulator::nodes::Nodes;
+use crate::simulator::nodes::disk::Disk;
+
+/// The time until a peer has accepted or rejected a connection.
+const CONNECT_NS: u64 = 1_000_000;
+
+/// The time after which a rejected copy process connects again, as the driver of a real node does.
+const RECONNECT_NS: u64 = 500_000_000;
+
+#[derive(Debug, Default)]
+pub(crate) struct CopyProcesses {
+    by_node: BTreeMap<NodeIndex, CopyProcess>,
+    /// The processes from which each peer accepts connections. They are tracked only while a copy process runs.
+    callers: BTreeMap<NodeIndex, PeerAdmission>,
+    started: u32,
+}
+
+#[derive(Debug)]
+struct CopyProcess {
+    node: Node,
+    disk: Disk,
+    start: u32,
+    /// The boot of the original when the copy process last connected to a peer.
+    original: Option<BootId>,
+}
+
+#[derive(Debug)]
+pub(crate) enum CopyEvent {
+    Timer,
+    /// `peer` accepts or rejects a connection from the copy process.
+    Connect {
+        peer: NodeIndex,
+    },
+    Stop,
+}
+
+pub(crate) enum Admission {
+    Accepted,
+    Rejected(MembershipMessage),
+}
+
+impl CopyProcesses {
+    pub fn is_empty(&self) -> bool {
+        self.by_node.is_empty()
+    }
+
+    /// Starts a copy process for `node` on a copy of its disk that was made `back` ago or earlier, if there is one.
+    pub fn start(
+        &mut self,
+        agenda: &mut Agenda,
+        nodes: &Nodes,
+        node: NodeIndex,
+        lasts: Span,
+        back: Span,
+    ) -> Strike {
+        let process = &nodes[node];
+        let Some(mut disk) = process.copy_of(agenda.now().saturating_sub(back.ns())) else {
+            return Err("the disk had not been copied yet");
+        };
+        if process.node.is_none() || self.by_node.contains_key(&node) {
+            return Err("the node was down, or a copy of it ran already");
+        }
+        let seed = nodes.boot_seed_of_copy(agenda.now(), node);
+        let (config, boot) = (process.config.clone(), disk.next_boot(seed));
+        let (now, commits) = (process.clock.read(agenda.now()), disk.log.known_synced());
+        let (mut outbox, damage) =
+            (Outbox::new(), disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report())));
+        let core = Node::new(config, boot, now, &mut outbox);
+        self.started += 1;
+        let start = self.started;
+        self.by_node.insert(node, CopyProcess { node: core, disk, start, original: None });
+        self.execute_outputs(agenda, nodes, node, outbox);
+        self.handle(agenda, nodes, node, Input::Storage(StorageCompletion::Holds { commits }));
+        damage.into_iter().for_each(|damage| self.handle(agenda, nodes, node, damage));
+        agenda.schedule(lasts.ns(), Event::Copy { of: node, start, event: CopyEvent::Stop });
+        Ok(())
+    }
+
+    pub fn is_running(&self, of: NodeIndex, start: u32) -> bool {
+        self.by_node.get(&of).is_some_and(|copy| copy.start == start)
+    }
+
+    pub fn on_timer(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex) {
+        let now = nodes[of].clock.read(agenda.now()).monotonic;
+        if self.by_node.get(&of).and_then(|copy| copy.node.next_timeout()).is_some_and(|at| at <= now) {
+            self.handle(agenda, nodes, of, Input::Timeout);
+        } else {
+            self.schedule_timer(agenda, nodes, of);
+        }
+    }
+
+    pub fn stop_all(&mut self) {
+        self.by_node.clear();
+        self.callers.clear();
+    }
+
+    /// Returns the disk of the process.
+    pub fn stop(&mut self, of: NodeIndex) -> Option<Disk> {
+        let copy = self.by_node.remove(&of);
+        if self.by_node.is_empty() {
+            self.callers.clear();
+        }
+        copy.map(|copy| copy.disk)
+    }
+
+    /// `peer` accepts only one process of each node. The result is `None` if the copy cannot reach it.
+    pub fn connect(
+        &mut self,
+        now_ns: u64,
+        nodes: &Nodes,
+        network: &Network,
+        of: NodeIndex,
+        peer: NodeIndex,
+    ) -> Option<Admission> {
+        let original = nodes[of].node.as_ref().map(|node| node.status().boot_id());
+        let Self { by_node, callers, .. } = self;
+        let copy = by_node.get_mut(&of)?;
+        let (name, own) = (of.id(), copy.node.status().boot_id());
+        if let Some(ended) = copy.original.filter(|known| original != Some(*known)) {
+            callers.values_mut().for_each(|callers| callers.ended(name, ended));
+        }
+        copy.original = original;
+        if network.clear_since(of, peer).is_none() || nodes[peer].node.is_none() {
+            return None;
+        }
+        let now = Instant(now_ns);
+        let callers = callers.entry(peer).or_default();
+        // The original had connected before the copy was started. This call only registers that.
+        if let Some(original) = original {
+            _ = callers.admit(now, name, original);
+        }
+        Some(match callers.admit(now, name, own) {
+            Ok(()) => Admission::Accepted,
+            Err(occupied) => Admission::Rejected(MembershipMessage::Occupied(occupied)),
+        })
+    }
+
+    pub fn on_rejection(
+        &mut self,
+        agenda: &mut Agenda,
+        nodes: &Nodes,
+        (of, peer): (NodeIndex, NodeIndex),
+        reply: MembershipMessage,
+    ) {
+        self.handle(agenda, nodes, of, Input::Peer { from: peer.id(), message: Message::Membership(reply) });
+        self.schedule_connection(agenda, of, peer, RECONNECT_NS);
+    }
+
+    /// Remembers that `to` has received a message from `from`, if `from` is the original of a copy process.
+    pub fn note_original_heard(&mut self, now_ns: u64, nodes: &Nodes, from: NodeIndex, to: NodeIndex) {
+        if self.by_node.contains_key(&from)
+            && let Some(original) = &nodes[from].node
+        {
+            let boot_id = original.status().boot_id();
+            let callers = self.callers.entry(to).or_default();
+            callers.heard(Instant(now_ns), from.id(), boot_id);
+        }
+    }
+
+    fn handle(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, input: Input) {
+        let now = nodes[of].clock.read(agenda.now());
+        let Some(copy) = self.by_node.get_mut(&of) else { return };
+        let mut outbox = Outbox::new();
+        copy.node.handle(now, input, &mut outbox);
+        self.execute_outputs(agenda, nodes, of, outbox);
+    }
+
+    /// Executes the outputs of a copy process. Messages only cause connections, and storage requests never complete.
+    fn execute_outputs(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex, mut outbox: Outbox) {
+        let mut receivers = Vec::new();
+        for output in outbox.drain() {
+            match output {
+                Output::Send { to, .. } if !receivers.contains(&to) => receivers.push(to),
+                Output::StartOver { .. } => {
+                    self.stop(of);
+                    return;
+                }
+                _ => {}
+            }
+        }
+        for peer in receivers.into_iter().map(NodeIndex::from_id) {
+            self.schedule_connection(agenda, of, peer, CONNECT_NS);
+        }
+        self.schedule_timer(agenda, nodes, of);
+    }
+
+    fn schedule_timer(&mut self, agenda: &mut Agenda, nodes: &Nodes, of: NodeIndex) {
+        let Some(copy) = self.by_node.get(&of) else { return };
+        let Some(wanted) = copy.node.next_timeout() else { return };
+        // Wait at least a microsecond, so that something is due at each timer event.
+        let at = nodes[of].clock.true_time_of(wanted).max(agenda.now() + 1_000);
+        agenda.schedule_at(at, Event::Copy { of, start: copy.start, event: CopyEvent::Timer });
+    }
+
+    fn schedule_connection(&mut self, agenda: &mut Agenda, of: NodeIndex, peer: NodeIndex, after_ns: u64) {
+        if let Some(CopyProcess { start, .. }) = self.by_node.get(&of) {
+            let event = CopyEvent::Connect { peer };
+            agenda.schedule(after_ns, Event::Copy { of, start: *start, event });
+        }
+    }
+}

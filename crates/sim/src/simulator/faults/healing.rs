@@ -1,0 +1,72 @@
+//! Finds out when the cluster has made up for its losses of data. From then on, it must survive as many losses again.
+//!
+//! Clients go on writing, so the homes of all keys are hardly ever equal at the same moment. It is enough that those of
+//! each key have been equal at some moment since the last loss: later writes were acknowledged by W sound disks.
+
+use cartwheel_core::Key;
+
+use crate::node_index::NodeIndex;
+use crate::scenario::{Fault, Scenario};
+use crate::simulator::nemesis::lossy_nodes;
+use crate::simulator::nodes::Nodes;
+use crate::simulator::nodes::process::Process;
+use crate::simulator::workload::Clients;
+
+#[derive(Debug)]
+pub(crate) struct Healing {
+    request_timeout_ns: u64,
+    /// Until this time, a put can succeed that counts a lost copy.
+    earliest_ns: u64,
+    /// The keys whose homes have not been equal since then. `None`: nobody has looked yet.
+    unequal_keys: Option<Vec<Key>>,
+}
+
+impl Healing {
+    pub fn new(scenario: &Scenario) -> Self {
+        Self { request_timeout_ns: scenario.cluster.request_timeout.ns(), earliest_ns: 0, unequal_keys: None }
+    }
+
+    pub fn note_possible_loss(&mut self, now_ns: u64, fault: &Fault, after_ns: u64) {
+        if !lossy_nodes(fault).is_empty()
+            || matches!(fault, Fault::RollBack { .. } | Fault::RestoreCluster { .. })
+        {
+            self.note_loss(now_ns, after_ns);
+        }
+    }
+
+    /// A disk loses data `after_ns` from now.
+    pub fn note_loss(&mut self, now_ns: u64, after_ns: u64) {
+        let earliest_ns = now_ns.saturating_add(after_ns).saturating_add(self.request_timeout_ns);
+        self.earliest_ns = earliest_ns.max(self.earliest_ns);
+        self.unequal_keys = None;
+    }
+
+    pub fn has_healed(&mut self, now_ns: u64, nodes: &Nodes, clients: &Clients) -> bool {
+        let ring = nodes.latest_ring();
+        let is_whole = |process: &Process| {
+            let is_idle =
+                process.status().is_some_and(|status| status.recovering() == 0 && status.membership_idle());
+            is_idle
+                && process.takes_part(now_ns)
+                && !process.disk.has_lied
+                && !process.disk.has_damaged_records()
+        };
+        let is_steady =
+            now_ns >= self.earliest_ns && nodes.iter().filter(|process| !process.is_gone()).all(is_whole);
+        if !is_steady {
+            return false;
+        }
+        let mut keys = self.unequal_keys.take().unwrap_or_else(|| clients.keys().to_vec());
+        keys.retain(|key| {
+            let homes = ring.read_homes(ring.partition(key.token()), nodes.rings.n);
+            let first = nodes[NodeIndex::from_id(homes[0])].disk.read(key);
+            let is_equal = |(process, node): (&Process, NodeIndex)| {
+                let is_home = homes.contains(&node.id());
+                let copies = [process.disk.read(key), process.disk.durable(key)];
+                copies.iter().all(|copy| copy.is_same_set(first) || (!is_home && copy.is_empty()))
+            };
+            !nodes.indexed().filter(|(process, _)| !process.is_gone()).all(is_equal)
+        });
+        self.unequal_keys.insert(keys).is_empty()
+    }
+}

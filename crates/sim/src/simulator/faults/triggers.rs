@@ -1,0 +1,140 @@
+//! Aims faults at events of the protocol. Random times rarely hit the moment between a promise of a node and the next
+//! thing that it does.
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReapMessage};
+use cartwheel_core::{Event as CoreEvent, Output};
+
+use super::Faults;
+use super::fault_log::Origin;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Fault, Trigger};
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::nemesis::lossy_nodes;
+use crate::simulator::nodes::Nodes;
+use crate::simulator::observers::meter::Meter;
+use crate::simulator::operator::Operator;
+use crate::simulator::workload::Clients;
+
+const HEALING_CHECK_INTERVAL_NS: u64 = 100_000_000;
+
+/// An `after` fault that waits for its event.
+#[derive(Debug)]
+pub(crate) struct AimedFault {
+    origin: Origin,
+    event: Trigger,
+    node: Option<NodeIndex>,
+    then: Vec<Fault>,
+}
+
+impl Faults {
+    pub fn has_aimed_faults(&self) -> bool {
+        !self.aimed.is_empty()
+    }
+
+    pub fn aim(
+        &mut self,
+        agenda: &mut Agenda,
+        origin: Origin,
+        event: Trigger,
+        node: Option<u32>,
+        then: &[Fault],
+    ) {
+        self.log.note(origin, Err("its event never came"));
+        if event == Trigger::Healed && !self.waits_for_healing() {
+            agenda.schedule(0, Event::CheckHealing);
+        }
+        self.aimed.push(AimedFault {
+            origin,
+            event,
+            node: node.map(NodeIndex::from_number),
+            then: then.to_vec(),
+        });
+    }
+
+    pub fn watch_output(&mut self, agenda: &mut Agenda, meter: &mut Meter, node: NodeIndex, output: &Output) {
+        if let Some(event) = trigger_of(node.id(), output) {
+            self.on_trigger(agenda, meter, node, event);
+        }
+    }
+
+    pub fn on_trigger(&mut self, agenda: &mut Agenda, meter: &mut Meter, node: NodeIndex, event: Trigger) {
+        let is_due = |aimed: &AimedFault| aimed.event == event && aimed.node.is_none_or(|only| only == node);
+        while let Some(index) = self.aimed.iter().position(is_due) {
+            self.release(agenda, meter, index);
+        }
+    }
+
+    fn waits_for_healing(&self) -> bool {
+        self.aimed.iter().any(|aimed| aimed.event == Trigger::Healed)
+    }
+
+    /// Releases only one fault, because the cluster has to heal again before the next one.
+    pub fn check_healing(
+        &mut self,
+        agenda: &mut Agenda,
+        meter: &mut Meter,
+        nodes: &Nodes,
+        clients: &Clients,
+        operator: &Operator,
+    ) {
+        let Some(index) = self.aimed.iter().position(|aimed| aimed.event == Trigger::Healed) else {
+            return;
+        };
+        // A loss that waits for another event could strike at any moment.
+        let mut others =
+            self.aimed.iter().filter(|aimed| aimed.event != Trigger::Healed).flat_map(|aimed| &aimed.then);
+        if others.all(|fault| lossy_nodes(fault).is_empty())
+            && operator.is_idle()
+            && self.copy_processes.is_empty()
+            && self.healing.has_healed(agenda.now(), nodes, clients)
+        {
+            self.release(agenda, meter, index);
+        }
+        if self.waits_for_healing() {
+            agenda.schedule(HEALING_CHECK_INTERVAL_NS, Event::CheckHealing);
+        }
+    }
+
+    /// The faults get events of their own, so that the node finishes its present input first.
+    fn release(&mut self, agenda: &mut Agenda, meter: &mut Meter, index: usize) {
+        let AimedFault { origin, then, .. } = self.aimed.remove(index);
+        meter.count(Counter::AimedFaults);
+        for fault in then {
+            let (part, delay_ns) = (self.log.part(origin, &fault), fault.at().ns());
+            self.healing.note_possible_loss(agenda.now(), &fault, delay_ns);
+            agenda.schedule_at(
+                agenda.now().saturating_add(delay_ns),
+                Event::PartOfFault(part, Box::new(fault)),
+            );
+        }
+    }
+}
+
+fn trigger_of(node: NodeId, output: &Output) -> Option<Trigger> {
+    match output {
+        Output::Reply(reply) => reply.result.as_ref().ok()?.dot.map(|_| Trigger::Responded),
+        Output::Send { message, .. } => match message {
+            Message::Replica(message) => message.acknowledges().map(|_| Trigger::Acknowledged),
+            Message::Forward(ForwardMessage::Request { .. }) => Some(Trigger::Forwarded),
+            Message::Forward(ForwardMessage::Accepted { .. }) => Some(Trigger::Accepted),
+            Message::Forward(ForwardMessage::Reply { result: Ok(_), .. }) => Some(Trigger::Responded),
+            Message::Reap(ReapMessage::Agree { keys, .. }) if !keys.is_empty() => Some(Trigger::Agreed),
+            Message::Membership(MembershipMessage::State { cluster, .. }) => {
+                let is_reported =
+                    cluster.ring.phase().is_some() && cluster.has_seen(node, cluster.ring.version());
+                is_reported.then_some(Trigger::ReportedRing)
+            }
+            _ => None,
+        },
+        Output::Event(CoreEvent::Reaped { .. }) => Some(Trigger::Reaped),
+        Output::Event(CoreEvent::RingChanged { .. }) => Some(Trigger::ChangedRing),
+        Output::Event(CoreEvent::PartitionReceived { .. } | CoreEvent::PartitionRecovered { .. }) => {
+            Some(Trigger::Fetched)
+        }
+        Output::Event(CoreEvent::HandedOver { .. } | CoreEvent::HintDelivered { .. }) => {
+            Some(Trigger::HandedOver)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,204 @@
+//! Compares the disks with what clients wrote, and gives the judges of the guarantees what they may see of a run: the
+//! requests, the faults and the final reads.
+
+pub(super) mod checkpoints;
+pub(super) mod failures;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cartwheel_check::{
+    Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, Observations, Outage,
+    Outcome, Part, Verdict, judge_guarantees,
+};
+use cartwheel_core::Key;
+use cartwheel_core::version::{Policy, Siblings, Version};
+use strum::VariantArray;
+
+use self::checkpoints::Checkpoints;
+use super::agenda::Agenda;
+use super::faults::Faults;
+use super::network::{LinkFault, Network};
+use super::nodes::Nodes;
+use super::observers::meter::Meter;
+use super::oracle::Oracle;
+use super::workload::Clients;
+use crate::scenario::{Counter, KindSpec, Promise, Scenario};
+use crate::views::report::Violations;
+
+/// A write without faults takes at most this long: a few messages and syncs, none of which is slow enough to be an outage.
+const WRITE_NS: u64 = 600_000_000;
+
+/// Judging completes and trims the records of a run. It cannot schedule an event or change a node.
+pub(crate) struct Evidence<'a> {
+    pub scenario: &'a Scenario,
+    pub agenda: &'a Agenda,
+    pub nodes: &'a Nodes,
+    pub faults: &'a Faults,
+    pub network: &'a mut Network,
+    pub clients: &'a mut Clients,
+    pub oracle: &'a mut Oracle,
+    pub meter: &'a mut Meter,
+}
+
+impl Evidence<'_> {
+    /// Compares the disks with the writes of the clients, and completes the findings and the counters.
+    pub fn check_disks(&mut self, checkpoints: &Checkpoints) -> Verdict {
+        let undone = self.clients.undo(&self.faults.undone_periods());
+        let mut history = self.oracle.with_known_outcomes(self.clients.history(), &undone);
+        // If the time to settle is up, a write whose client still waits may have replaced acknowledged ones.
+        self.clients.pending_writes().for_each(|write| history.record(write));
+        let mut verdict = self.check_history(&history, &self.copies(self.scenario.cluster.converges()));
+        verdict.diverged = self.diverged_keys();
+        let deletes = history.writes().filter(|write| write.deletes && write.outcome == Outcome::Acked);
+        for (counter, count) in [
+            (Counter::MessagesLost, self.network.lost),
+            (Counter::MessagesDuplicated, self.network.duplicated),
+            (Counter::MessagesDelayed, self.network.delayed),
+            (Counter::RequestsDoneTwice, self.oracle.once_per_request.done_twice_count()),
+            (Counter::FalseSiblingsExplained, verdict.explained),
+            (Counter::ValuesExpired, self.oracle.expiry.expired_count),
+            (Counter::Deletes, deletes.count() as u64 + checkpoints.deletes),
+        ] {
+            if count > 0 {
+                self.meter.set_counts([(counter, count)]);
+            }
+        }
+        self.meter.set_counts(self.clients.counters().clone());
+        let ring = self.nodes.latest_ring();
+        let snapshot = self.nodes.snapshot(self.agenda.now(), self.clients.truth(), self.network);
+        self.oracle.finish(&snapshot, &ring, &history, &verdict);
+        verdict
+    }
+
+    fn check_history(&self, history: &History, copies: &Copies) -> Verdict {
+        let mut verdict = self.oracle.check_history(history, copies);
+        let replacement = |lost| self.oracle.version_drops.replacement(lost);
+        let one_value_since =
+            |key: &Key| self.oracle.findings.one_value.period(key).map(|period| *period.start());
+        self.clients.remove_overwritten(&mut verdict.lost, replacement, one_value_since);
+        verdict
+    }
+
+    /// Two homes also differ if they hold different versions of the same write.
+    fn diverged_keys(&self) -> Vec<DivergedKey> {
+        let ring = self.nodes.latest_ring();
+        let keys = self.clients.keys().iter().filter(|key| !self.nodes.homes_agree_on(&ring, key));
+        let names: BTreeSet<String> = keys.map(Key::to_string).collect();
+        let copies = if names.is_empty() { Copies::new() } else { self.copies(true) };
+        copies
+            .into_iter()
+            .filter(|(key, _)| names.contains(key))
+            .map(|(key, copies)| DivergedKey { key, copies })
+            .collect()
+    }
+
+    /// Returns the final state of each key: on each of its homes, or else merged from all of them.
+    fn copies(&self, is_by_home: bool) -> Copies {
+        let (cluster, truth, ring) = (&self.scenario.cluster, self.clients.truth(), self.nodes.latest_ring());
+        let write = |version: &Version| {
+            truth.of_version(version).or_else(|| self.clients.log.change_of(version.request))
+        };
+        let copy = |node, state: &Siblings| Copy {
+            node,
+            versions: state.versions().iter().filter_map(write).collect(),
+        };
+        let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
+        let copies = |key: &Key| {
+            let states = self.nodes.home_states(&ring, key);
+            if is_by_home {
+                return states.map(|(home, state)| copy(home.to_string(), state)).collect();
+            }
+            let merged = states.fold(Siblings::default(), |all, (_, state)| all.merge(state, policy));
+            vec![copy("all homes".into(), &merged)]
+        };
+        self.clients.keys().iter().map(|key| (key.to_string(), copies(key))).collect()
+    }
+
+    pub fn judge_guarantees(&mut self, final_listings: Vec<cartwheel_check::Listing>) -> Judgement {
+        let mut observations = self.observations();
+        observations.final_listings = final_listings;
+        let histories = self.clients.take_key_histories().into_iter().enumerate();
+        observations.keys = histories.map(|(key, history)| self.with_kind(key, history)).collect();
+        judge_guarantees(&observations)
+    }
+
+    /// `key` is the index of the key if `history` has plain values.
+    fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
+        if history.kind == KeyKind::Siblings
+            && let Some(period) = self.oracle.findings.one_value.period(&self.clients.keys()[key])
+        {
+            history.kind = KeyKind::OneValue(period);
+        }
+        history
+    }
+
+    /// Returns the faults and their effects so far, without any requests.
+    fn observations(&self) -> Observations {
+        let mut observations = Observations::default();
+        observations.destroyed = self.oracle.destroyed_writes(self.clients);
+        observations.forgotten = self.oracle.siblings.forgotten().clone();
+        observations.revived = self.oracle.siblings.revived.clone();
+        observations.expired = self.oracle.expiry.expired.clone();
+        observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
+        observations.rollbacks = self.faults.undone_periods();
+        observations.delays = self.delays();
+        observations.outages = self.oracle.node_outages.until(self.agenda.now());
+        observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
+            part: Part::Link(outage.link.0.number(), outage.link.1.number()),
+            period: outage.from_ns..=outage.until_ns,
+            is_total: outage.fault == Some(LinkFault::Cut),
+        }));
+        observations
+    }
+
+    fn delays(&self) -> Delays {
+        let cluster = &self.scenario.cluster;
+        Delays {
+            write_ns: WRITE_NS,
+            // A node may be tried as the coordinator, and then as a replica.
+            try_ns: 2 * cluster.replica_timeout.ns(),
+            // Each node probes one other in each period, and a suspicion takes several periods to become certain.
+            detection_ns: (self.nodes.count() as u64 + 10) * cluster.swim_interval.ns(),
+            recovery_ns: cluster.hint_interval.ns() + cluster.swim_interval.ns(),
+        }
+    }
+
+    /// Returns all versions of a key that disks hold, except those that an old copy has kept beyond the reaping of their delete.
+    fn state_on_disks(&self, key: usize) -> Siblings {
+        let (key, truth) = (&self.clients.keys()[key], self.clients.truth());
+        let states = self.nodes.iter().filter(|it| it.exists).map(|it| it.disk.read(key));
+        let all = states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings));
+        let is_reaped = |write| self.oracle.reaped_tombstones().is_optional(truth, key, write);
+        let versions =
+            all.versions().iter().filter(|version| !truth.of_version(version).is_some_and(is_reaped));
+        Siblings::from_versions(versions.cloned().collect())
+    }
+
+    fn judge_keys(&mut self, states: &BTreeMap<usize, Siblings>) -> Judgement {
+        let mut observations = self.observations();
+        for (key, state) in states {
+            let histories =
+                self.clients.log.histories_ending_with(self.clients.truth(), *key, self.agenda.now(), state);
+            observations.keys.extend(histories.into_iter().map(|history| self.with_kind(*key, history)));
+        }
+        judge_guarantees(&observations)
+    }
+}
+
+/// Returns the violations of the promises that the kind of the run allows to check.
+pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Violations> {
+    let findings = &oracle.findings;
+    let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    let applies = |promise: &&Promise| match promise {
+        Promise::Merged => has_data_types,
+        Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
+        Promise::NoUndo => !findings.one_value.is_empty(),
+        Promise::Expires => scenario.expiry.is_some(),
+        _ => true,
+    };
+    Promise::VARIANTS
+        .iter()
+        .filter(applies)
+        .map(|promise| (*promise, findings.violations(*promise)))
+        .collect()
+}

@@ -1,0 +1,216 @@
+//! Holds the processes of all nodes, and answers questions about them as a cluster.
+
+pub(super) mod clock;
+mod device;
+pub(super) mod disk;
+pub(super) mod disk_errors;
+mod driver;
+pub(super) mod process;
+mod storage;
+
+use std::collections::BTreeSet;
+use std::ops::{Index, IndexMut};
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::ClusterDigest;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::{StorageOp, StorageRequest};
+use cartwheel_core::version::Siblings;
+use cartwheel_core::{Key, Node, Outbox};
+
+use self::process::Process;
+use super::agenda::{Agenda, Event};
+use super::network::Network;
+use super::oracle::{ClusterSnapshot, Rings};
+use super::streams::{Component, Streams};
+use super::workload::Truth;
+use crate::node_index::NodeIndex;
+use crate::scenario::Scenario;
+
+pub(crate) struct Nodes {
+    processes: Vec<Process>,
+    pub rings: Rings,
+    streams: Streams,
+    /// All nodes share it, so that an input allocates nothing.
+    outbox: Outbox,
+}
+
+impl Nodes {
+    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+        let cluster = &scenario.cluster;
+        let ring = scenario.first_ring().expect("a checked scenario has a first ring");
+        let config = process::config(scenario, ring.clone());
+        let process = |node| Process::new(node, scenario, &config, streams);
+        Self {
+            processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),
+            rings: Rings::new(ring.with_founding_n(cluster.n), scenario.n_max()),
+            streams,
+            outbox: Outbox::new(),
+        }
+    }
+
+    /// Spare and dead nodes count too.
+    pub fn count(&self) -> usize {
+        self.processes.len()
+    }
+
+    pub fn indexes(&self) -> impl Iterator<Item = NodeIndex> + use<> {
+        NodeIndex::all(self.count())
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Process> {
+        self.processes.iter()
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Process> {
+        self.processes.iter_mut()
+    }
+
+    pub fn indexed(&self) -> impl Iterator<Item = (&Process, NodeIndex)> {
+        self.iter().zip(self.indexes())
+    }
+
+    pub fn snapshot<'a>(&'a self, at_ns: u64, truth: &'a Truth, network: &'a Network) -> ClusterSnapshot<'a> {
+        ClusterSnapshot {
+            at_ns,
+            rings: &self.rings,
+            n: self.rings.n,
+            truth,
+            processes: &self.processes,
+            network,
+        }
+    }
+
+    /// A copy process must not draw the same numbers as any node.
+    pub fn boot_seed_of_copy(&self, at_ns: u64, of: NodeIndex) -> [u8; 32] {
+        self.streams.seed(Component::Boot { node: u32::MAX - of.index(), at_ns })
+    }
+
+    pub fn existing(&self) -> Vec<NodeIndex> {
+        self.indexes().filter(|node| self[*node].exists).collect()
+    }
+
+    /// An empty list means all nodes.
+    pub fn existing_among(&self, numbers: &[u32]) -> Vec<NodeIndex> {
+        let mut existing = self.existing();
+        existing.retain(|node| numbers.is_empty() || numbers.contains(&node.number()));
+        existing
+    }
+
+    pub fn serving(&self) -> Vec<NodeIndex> {
+        let serves = |node: &NodeIndex| self[*node].status().is_some_and(|status| status.serves());
+        self.indexes().filter(serves).collect()
+    }
+
+    /// Returns the latest ring state that any running node has.
+    pub fn latest_ring(&self) -> Ring {
+        let rings = self.iter().filter_map(Process::status).map(|status| &status.cluster().ring);
+        rings.max_by_key(|ring| ring.version()).unwrap_or(&self[NodeIndex::FIRST].config.ring).clone()
+    }
+
+    /// Remembers the ring that `node` uses now. Messages that are based on an earlier one can still be under way.
+    pub fn update_ring(&mut self, now_ns: u64, node: NodeIndex) {
+        if let Some(core) = &self.processes[node.position()].node {
+            self.rings.met(now_ns, &core.status().cluster().ring);
+        }
+    }
+
+    pub fn cluster_states_agree(&self) -> bool {
+        // Nodes that have left the cluster get no updates of its state any more.
+        let members = self.iter().filter_map(Process::status).filter(|status| {
+            let own = status.cluster().status(status.node());
+            own.is_some_and(|own| !own.is_gone())
+        });
+        let digests: BTreeSet<ClusterDigest> = members.map(|status| status.cluster_digest()).collect();
+        digests.len() <= 1
+    }
+
+    pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
+        let mut states = self.home_states(ring, key).map(|(_, state)| state);
+        states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
+    }
+
+    pub fn home_states(&self, ring: &Ring, key: &Key) -> impl Iterator<Item = (NodeId, &Siblings)> {
+        let homes = ring.read_homes(ring.partition(key.token()), self.rings.n);
+        homes.iter().map(move |home| (*home, self[NodeIndex::from_id(*home)].disk.read(key)))
+    }
+
+    pub fn hints_left(&self) -> u64 {
+        let existing = self.iter().filter(|process| process.exists);
+        existing.map(|process| process.disk.hints() as u64).sum()
+    }
+
+    /// If `event` is for a node that is paused now, or for a disk that stalls, the function returns the end of the wait.
+    pub fn paused_until(&mut self, now_ns: u64, event: &Event) -> Option<u64> {
+        let process = |node: &NodeIndex| &self[*node];
+        let of_disk =
+            |node, op| process(node).paused_until_ns.max(process(node).disk_errors.stalled_until(op));
+        let until = match event {
+            Event::Deliver { to: node, .. } | Event::Timer { node, .. } | Event::Request { node, .. } => {
+                process(node).paused_until_ns
+            }
+            Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
+            Event::Synced { node, .. } => of_disk(node, None),
+            _ => return None,
+        };
+        if until <= now_ns {
+            return None;
+        }
+        // Updates must keep their order, even if the wait has become longer. So a new one queues behind those that wait.
+        let Event::Storage { node, request: StorageRequest { op: StorageOp::Apply { .. }, .. }, .. } = event
+        else {
+            return Some(until);
+        };
+        let resume_ns = &mut self[*node].updates_resume_ns;
+        if *resume_ns <= now_ns {
+            *resume_ns = until;
+        }
+        Some((*resume_ns).min(until))
+    }
+
+    /// Does nothing if an earlier timer event is scheduled already.
+    fn schedule_timer(&mut self, agenda: &mut Agenda, node: NodeIndex) {
+        let process = &mut self[node];
+        let Some(wanted) = process.node.as_ref().and_then(Node::next_timeout) else { return };
+        // A suspended machine reaches its timeouts later, never earlier. So the scheduled event is still early enough.
+        if process.timer_for.replace(wanted) == Some(wanted) {
+            return;
+        }
+        let at = process.clock.true_time_of(wanted).max(agenda.now());
+        if process.timer_at.is_none_or(|scheduled| at < scheduled) {
+            process.timer_at = Some(at);
+            agenda.schedule_at(at, Event::Timer { node, start: process.starts });
+        }
+    }
+
+    /// The only founder would found another cluster on an empty disk. So an operator lists the other members in its place.
+    fn list_other_members(&mut self) {
+        let founder = self[NodeIndex::FIRST].config.node;
+        let saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
+        let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else { return };
+        let mut listed: Vec<NodeId> = latest.active().filter(|node| *node != founder).collect();
+        if listed.is_empty() {
+            listed.push(founder);
+        }
+        let config = &mut self[NodeIndex::FIRST].config;
+        if listed != config.founders {
+            config.ring = Ring::new(&listed, config.ring.partitions(), 1)
+                .expect("the number of partitions is that of the valid first ring");
+            config.founders = listed;
+        }
+    }
+}
+
+impl Index<NodeIndex> for Nodes {
+    type Output = Process;
+
+    fn index(&self, node: NodeIndex) -> &Process {
+        &self.processes[node.position()]
+    }
+}
+
+impl IndexMut<NodeIndex> for Nodes {
+    fn index_mut(&mut self, node: NodeIndex) -> &mut Process {
+        &mut self.processes[node.position()]
+    }
+}

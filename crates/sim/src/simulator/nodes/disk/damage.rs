@@ -1,0 +1,121 @@
+//! Damages what a disk had synced, and does what the repair of a real store does at the next start.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use cartwheel_core::Key;
+use cartwheel_core::flaw::Flaw;
+use cartwheel_core::id::StoreId;
+use cartwheel_core::replica::Record;
+use cartwheel_core::ring::{Partition, Token};
+use cartwheel_core::storage::StorageCompletion;
+
+use super::log::damage_page;
+use super::{Disk, Loss};
+use crate::scenario::DiskDamage;
+use crate::simulator::streams::Draws;
+
+/// Stands for the log in which a real store notes each record that it has removed, or replaced by a tombstone.
+#[derive(Clone, Debug, Default)]
+pub struct Removals {
+    /// The number of the last update that has removed each key.
+    pub last: BTreeMap<Key, u64>,
+    /// The log has the removals up to this update. Later ones are only in the journal.
+    pub secured: u64,
+    /// The keys of which damage has uncovered a version from before a removal in the log.
+    pub uncovered: BTreeSet<Key>,
+}
+
+/// The store reports these gaps to its node at each start, until the node has saved that it must fetch them.
+#[derive(Clone, Debug, Default)]
+pub struct Gaps {
+    pub partitions: BTreeSet<Partition>,
+    may_hold_reaped: bool,
+}
+
+impl Gaps {
+    pub fn report(&self) -> StorageCompletion {
+        let (partitions, may_hold_reaped) = (self.partitions.iter().copied().collect(), self.may_hold_reaped);
+        StorageCompletion::Damaged { partitions, may_hold_reaped }
+    }
+}
+
+pub fn is_reapable(record: &Record) -> bool {
+    !record.siblings.is_found() && record.hints.is_empty()
+}
+
+pub fn is_removal(before: Option<&Record>, after: Option<&Record>) -> bool {
+    after.map_or(before.is_some(), |after| is_reapable(after) && !before.is_some_and(is_reapable))
+}
+
+impl Disk {
+    /// Damages the journal, or a small file.
+    pub fn damage(&mut self, damage: DiskDamage, draws: &mut Draws) -> Loss {
+        self.is_sound = false;
+        match damage {
+            DiskDamage::Page => damage_page(self.log.files_mut(), draws),
+            DiskDamage::PageBeforeRecovery => {
+                let mut directory = self.log.after_power_cut(draws);
+                damage_page(&mut directory, draws);
+                return self.recover(directory);
+            }
+            DiskDamage::Segment => {
+                self.log.lose_segment(draws);
+                self.removals.secured = 0;
+                self.note_gap(0..=u64::MAX, true);
+            }
+            DiskDamage::BootFile => {
+                self.boots = 0;
+                self.note_gap(0..=u64::MAX, false);
+            }
+            DiskDamage::ClusterFile => self.cluster = None,
+            DiskDamage::Block | DiskDamage::Table => {
+                unreachable!("`damage_tables` damages blocks and tables")
+            }
+        }
+        self.restart()
+    }
+
+    /// Takes the latest versions of the keys within `tokens`. Older tables hold what an `earlier` copy of this store held.
+    pub fn damage_tables(&mut self, tokens: RangeInclusive<u64>, earlier: Option<&Self>) -> Loss {
+        self.is_sound = false;
+        let mut loss = self.restart();
+        let keys = self.keys().chain(earlier.into_iter().flat_map(Self::keys));
+        for key in keys.filter(|key| tokens.contains(&key.token().0)).cloned().collect::<BTreeSet<_>>() {
+            let older = earlier.and_then(|copy| copy.record(&key));
+            if self.record(&key) != older {
+                self.replace_record(&key, older);
+                self.log.forget(&key);
+                self.damaged.remove(&key);
+                if self.removals.last.get(&key).copied() > earlier.map(|copy| copy.log.synced()) {
+                    self.removals.uncovered.insert(key.clone());
+                }
+                loss.synced.insert(key);
+            }
+        }
+        self.note_gap(tokens, false);
+        loss
+    }
+
+    pub(super) fn note_gap(&mut self, tokens: RangeInclusive<u64>, may_hold_reaped: bool) {
+        let [first, last] =
+            [tokens.start(), tokens.end()].map(|token| Token(*token).partition(self.partitions).0);
+        let gaps = self.gaps.get_or_insert_default();
+        gaps.partitions.extend((first..=last).map(Partition));
+        // A disk that lies about its syncs can lose the end of the log unnoticed.
+        gaps.may_hold_reaped |= may_hold_reaped || self.has_lied;
+        self.has_lost_data = true;
+    }
+
+    /// Gives the store a new id after a loss of data, and removes the deleted values that were uncovered. It returns their keys.
+    pub fn repair(&mut self, store: StoreId, flaw: Option<Flaw>) -> BTreeSet<Key> {
+        (self.store, self.has_lost_data, self.stopped_cleanly) = (store, false, false);
+        let mut uncovered = std::mem::take(&mut self.removals.uncovered);
+        uncovered.retain(|key| self.record(key).is_some() && flaw != Some(Flaw::RemovalsForgotten));
+        uncovered.iter().for_each(|key| _ = self.wipe_key(key));
+        if flaw == Some(Flaw::DamageCostsEverything) {
+            self.cluster = None;
+        }
+        uncovered
+    }
+}

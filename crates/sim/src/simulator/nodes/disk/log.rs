@@ -1,0 +1,310 @@
+//! Stores the recent updates of a simulated disk in the journal that real nodes write. Its directory can lose power.
+//!
+//! A batch of the journal contains only the numbers of its updates. This module keeps the updates themselves, each with
+//! the record that it replaced, to undo those that a restart does not find. Old ones are in tables.
+
+use std::cell::OnceCell;
+use std::collections::{BTreeSet, VecDeque};
+
+use cartwheel_core::Key;
+use cartwheel_core::replica::Record;
+use cartwheel_core::storage::Ticket;
+use cartwheel_journal::simulated_disk::{Directory, PowerCut};
+use cartwheel_journal::{DamageReport, FileError, Files, Journal};
+
+use crate::simulator::streams::Draws;
+
+/// The number of batches in the journal after which their updates move into tables.
+const BATCHES_MAX: u64 = 16;
+
+const PAGE_BYTES: usize = 4096;
+
+#[derive(Clone, Debug)]
+pub struct LoggedUpdate {
+    pub number: u64,
+    pub ticket: Ticket,
+    pub key: Key,
+    pub before: Option<Record>,
+    pub after: Option<Record>,
+    pub was_damaged: bool,
+}
+
+/// The journal, and the updates that are not in tables yet.
+#[derive(Clone, Debug)]
+pub struct Log {
+    /// The journal is created when it is first needed. Most copies of a disk never need it.
+    journal: OnceCell<Journal<Directory>>,
+    /// The updates that are not in tables yet, in order. Updates of wiped keys are missing.
+    recent: VecDeque<LoggedUpdate>,
+    /// The number of the last update that has taken effect, and its ticket.
+    applied: u64,
+    applied_ticket: Ticket,
+    /// The number of the last update in the journal.
+    written: u64,
+    synced: u64,
+    /// The ticket of the last update in the journal.
+    written_ticket: Ticket,
+    /// The last batch and the last update that are in tables.
+    in_tables: (u64, u64),
+    /// The last segment, batch and update that are being written into tables.
+    flushing: Option<(u64, u64, u64)>,
+    opens: u32,
+    /// The last update before the last batch, if a restart has found this batch in the journal, and has not written it again.
+    /// The node cannot know then whether the batch is durable.
+    before_doubtful_batch: Option<u64>,
+    is_full: bool,
+    /// Syncs report success without doing anything.
+    is_lying: bool,
+}
+
+#[derive(Debug)]
+pub struct JournalContents {
+    pub updates: BTreeSet<u64>,
+    pub damage: DamageReport,
+}
+
+impl Log {
+    /// Creates an empty journal for a disk that has applied `applied` updates. All of them are in tables.
+    pub fn new(applied: u64) -> Self {
+        Self {
+            journal: OnceCell::new(),
+            recent: VecDeque::new(),
+            applied,
+            written: applied,
+            synced: applied,
+            applied_ticket: Ticket(0),
+            written_ticket: Ticket(0),
+            in_tables: (0, applied),
+            flushing: None,
+            opens: 0,
+            before_doubtful_batch: None,
+            is_full: false,
+            is_lying: false,
+        }
+    }
+
+    fn journal(&self) -> &Journal<Directory> {
+        self.journal
+            .get_or_init(|| Journal::create(Directory::default(), 1, 0).expect("an empty folder has room"))
+    }
+
+    fn journal_mut(&mut self) -> &mut Journal<Directory> {
+        self.journal();
+        self.journal.get_mut().expect("the journal was just created")
+    }
+
+    /// Gives `update`, which has taken effect, the next number.
+    pub fn add(&mut self, update: LoggedUpdate) {
+        self.applied += 1;
+        self.applied_ticket = update.ticket;
+        self.recent.push_back(LoggedUpdate { number: self.applied, ..update });
+    }
+
+    pub fn next_number(&self) -> u64 {
+        self.applied + 1
+    }
+
+    /// Forgets the updates of `key`. A fault has wiped the key, so a power cut must not restore an older state. The node
+    /// still learns when these updates are synced.
+    pub fn forget(&mut self, key: &Key) {
+        self.recent.retain(|update| update.key != *key);
+    }
+
+    /// Returns the number of the last update that was written, synced or not.
+    pub fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// Returns the number of the last update that the node knows to be durable.
+    pub fn known_synced(&self) -> u64 {
+        self.before_doubtful_batch.unwrap_or(self.synced)
+    }
+
+    /// Returns the number of the last update that is durable, according to the disk.
+    pub fn synced(&self) -> u64 {
+        self.synced
+    }
+
+    /// Returns the updates that are not in tables yet.
+    pub fn recent(&self) -> impl Iterator<Item = &LoggedUpdate> {
+        self.recent.iter()
+    }
+
+    /// Returns the updates that are not durable, according to the disk.
+    pub fn unsynced(&self) -> impl DoubleEndedIterator<Item = &LoggedUpdate> {
+        self.recent.range(self.first_after(self.synced)..)
+    }
+
+    /// Returns the index in `recent` of the first update after `number`. Usually only the last few follow it.
+    fn first_after(&self, number: u64) -> usize {
+        self.recent.iter().rposition(|update| update.number <= number).map_or(0, |at| at + 1)
+    }
+
+    /// Begins to write after a restart. If the last batch may be only in the page cache, this writes it again. If the disk is
+    /// full, nothing changes.
+    pub fn begin(&mut self) -> Result<(), FileError> {
+        match self.journal_mut().begin() {
+            Ok(()) => {
+                if self.before_doubtful_batch.take().is_some() {
+                    self.synced = self.written;
+                }
+                Ok(())
+            }
+            Err(FileError::NoRoom) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Writes all updates since the last batch. It returns false if a sync runs, nothing is new, or the disk is full.
+    /// The number of each update is repeated until it fills `update_bytes`.
+    pub fn write(&mut self, update_bytes: usize) -> Result<bool, FileError> {
+        self.begin()?;
+        let is_syncing = self.written != self.synced;
+        if self.before_doubtful_batch.is_some() || is_syncing || self.applied == self.written {
+            return Ok(false);
+        }
+        let new = self.first_after(self.written);
+        let wiped = self.recent.back().is_none_or(|update| update.number < self.applied);
+        // Every batch contains the last number, because an empty frame has another meaning in the journal: it is a seal.
+        let numbers =
+            self.recent.range(new..).map(|update| update.number).chain(wiped.then_some(self.applied));
+        let numbers = numbers.flat_map(|number| std::iter::repeat_n(number, update_bytes / 8));
+        let journal = self.journal.get_mut().expect("`begin` has created the journal");
+        match journal.write(|payload| numbers.for_each(|number| payload.extend(number.to_le_bytes()))) {
+            Ok(_) => (self.written, self.written_ticket) = (self.applied, self.applied_ticket),
+            Err(FileError::NoRoom) => return Ok(false),
+            Err(error) => return Err(error),
+        }
+        Ok(true)
+    }
+
+    /// Syncs the last batch, and returns its last ticket. If `fails` is set, the journal has to write the batch again.
+    pub fn sync(&mut self, fails: bool) -> Result<Option<Ticket>, FileError> {
+        if self.written == self.synced {
+            return Ok(None);
+        }
+        if fails {
+            self.journal_mut().files_mut().fail_sync_after(0);
+        }
+        self.journal_mut().sync()?;
+        self.synced = self.written;
+        self.flush_if_needed();
+        Ok(Some(self.written_ticket))
+    }
+
+    /// Moves updates into tables when the journal has enough batches. A later call removes the old segments.
+    fn flush_if_needed(&mut self) {
+        if let Some((segment, batch, update)) = self.flushing {
+            self.in_tables = (batch, update);
+            let in_tables = self.recent.partition_point(|recent| recent.number <= update);
+            self.recent.drain(..in_tables);
+            // On a full disk this fails. The segments remain, and the next call tries again.
+            if self.journal_mut().retire(segment).is_ok() {
+                self.flushing = None;
+            }
+        } else if !self.is_lying && self.journal().last_sequence() >= self.in_tables.0 + BATCHES_MAX {
+            let (batch, update) = (self.journal().last_sequence(), self.synced);
+            self.flushing = self.journal_mut().rotate().ok().map(|segment| (segment, batch, update));
+        }
+    }
+
+    pub fn set_full(&mut self, is_full: bool) {
+        self.is_full = is_full;
+        let files = self.journal_mut().files_mut();
+        let bytes = files.bytes();
+        files.limit(is_full.then_some(bytes));
+    }
+
+    pub fn set_lying(&mut self, is_lying: bool) {
+        self.is_lying = is_lying;
+        self.journal_mut().files_mut().set_ignores_syncs(is_lying);
+    }
+
+    pub fn files_mut(&mut self) -> &mut Directory {
+        self.journal_mut().files_mut()
+    }
+
+    pub fn lose_segment(&mut self, draws: &mut Draws) {
+        if let Some(name) = draw_segment(self.journal().files(), draws) {
+            let files = self.journal_mut().files_mut();
+            files.remove(&name).and_then(|()| files.sync_directory()).expect("the file to remove exists");
+        }
+    }
+
+    /// Returns the directory as a power cut leaves it. A disk with lying syncs has written the first part of the
+    /// unsynced changes, up to a random point. Other disks can have lost any of them, in whole or in part.
+    pub fn after_power_cut(&self, draws: &mut Draws) -> Directory {
+        let files = self.journal().files();
+        files.after_power_cut(match self.is_lying {
+            true => PowerCut::First(draws.index(files.unsynced() + 1)),
+            false => PowerCut::draw(files.unsynced(), |count| draws.index(count)),
+        })
+    }
+
+    /// Returns the directory as a clean stop leaves it.
+    pub fn directory(&self) -> Directory {
+        self.journal().files().clone()
+    }
+
+    /// Opens the journal in `directory`, as a restart does. Updates after `synced_max` may be only in the page cache.
+    /// The function returns the recent updates and the contents of the journal.
+    /// The disk must undo the updates that are missing in the journal, and [keep](Self::keep) the others.
+    pub fn open(
+        &mut self,
+        directory: Directory,
+        synced_max: u64,
+    ) -> (VecDeque<LoggedUpdate>, JournalContents) {
+        let mut updates = BTreeSet::new();
+        self.opens += 1;
+        let salt = self.opens.wrapping_mul(0x9e37_79b9);
+        let (batch, update) = self.in_tables;
+        let mut before_last_batch = update;
+        let (journal, damage) = Journal::open(directory, batch, salt, |_, payload| {
+            let numbers =
+                payload.as_chunks().0.chunk_by(PartialEq::eq).map(|same| u64::from_le_bytes(same[0]));
+            before_last_batch = updates.last().copied().unwrap_or(update).max(update);
+            updates.extend(numbers);
+        })
+        .expect("files in memory can be read");
+        self.journal = OnceCell::from(journal);
+        self.applied = updates.last().copied().unwrap_or(update).max(update);
+        (self.written, self.synced, self.flushing) = (self.applied, self.applied, None);
+        self.set_full(self.is_full);
+        self.set_lying(self.is_lying);
+        self.before_doubtful_batch = (!self.journal().is_durable()).then_some(before_last_batch);
+        if self.before_doubtful_batch.is_some() {
+            self.synced = self.applied.min(synced_max);
+        }
+        if damage.is_loss() {
+            // If the disk is full, this fails, and the next restart reports the loss again.
+            drop(self.journal_mut().acknowledge_losses());
+        }
+        (std::mem::take(&mut self.recent), JournalContents { updates, damage })
+    }
+
+    /// Keeps an update that [`open`](Self::open) returned and that is in the journal.
+    pub fn keep(&mut self, update: LoggedUpdate) {
+        self.recent.push_back(update);
+    }
+}
+
+/// Damages a random page of a random segment: flips a bit in its first bytes, or overwrites the page with zeros.
+pub fn damage_page(files: &mut Directory, draws: &mut Draws) {
+    let Some(name) = draw_segment(files, draws) else { return };
+    files.damage(&name, |bytes| {
+        let page = draws.index(bytes.len() / PAGE_BYTES) * PAGE_BYTES;
+        // A power cut can leave a new segment without a whole page.
+        let Some(page) = bytes.get_mut(page..page + PAGE_BYTES) else { return };
+        if draws.below(2) == 0 {
+            page.fill(0);
+        } else {
+            page[draws.index(64)] ^= 1 << draws.below(8);
+        }
+    });
+}
+
+fn draw_segment(files: &Directory, draws: &mut Draws) -> Option<String> {
+    let mut names = files.list().unwrap_or_default();
+    names.retain(|name| name.ends_with(".wal"));
+    (!names.is_empty()).then(|| names.swap_remove(draws.index(names.len())))
+}

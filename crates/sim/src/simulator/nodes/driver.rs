@@ -1,0 +1,216 @@
+//! Drives the protocol core of each node: starts it, passes its inputs in, and executes its outputs.
+
+use std::mem;
+
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
+use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, Outbox, Output};
+
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Trigger};
+use crate::simulator::Simulator;
+use crate::simulator::agenda::Event;
+use crate::simulator::observers::NodeEvent;
+use crate::simulator::oracle::NodeStart;
+use crate::simulator::streams::Component;
+use crate::views::report::Traffic;
+
+impl Simulator<'_> {
+    pub fn start(&mut self, node: NodeIndex) {
+        if node == NodeIndex::FIRST && self.scenario.cluster.nodes == 1 {
+            self.nodes.list_other_members();
+        }
+        let process = &mut self.nodes[node];
+        if process.disk.has_lost_data {
+            let uncovered = process.disk.repair(StoreId(process.store_ids.bits()), self.scenario.flaw);
+            self.meter.count(Counter::StoresRenewed);
+            for key in &uncovered {
+                self.meter.count(Counter::UncoveredValuesRemoved);
+                self.inform(|oracle, snapshot| oracle.on_key_lost(snapshot, node, key));
+            }
+            self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
+        }
+        let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.agenda.now() });
+        let process = &mut self.nodes[node];
+        let boot = process.disk.next_boot(seed);
+        process.reset_for_start(self.agenda.now());
+        let start =
+            NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
+        self.oracle.on_start(node, start);
+        self.meter.on_start(node);
+        self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
+        let process = &mut self.nodes[node];
+        let now = process.clock.read(self.agenda.now());
+        let mut outbox = Outbox::new();
+        let core = Node::new(process.config.clone(), boot.clone(), now, &mut outbox);
+        if let Some(listener) = self.audience.node_listener() {
+            let (config, boot, outputs) = (&process.config, &boot, outbox.outputs());
+            listener(NodeEvent::Born {
+                node: node.index(),
+                config,
+                boot,
+                now,
+                outputs,
+                next: core.next_timeout(),
+            });
+        }
+        process.node = Some(core);
+        self.nodes.update_ring(self.agenda.now(), node);
+        self.execute_outputs(node, &mut outbox);
+        let commits = self.nodes[node].disk.log.written();
+        self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+        if let Some(gaps) = &self.nodes[node].disk.gaps {
+            self.handle(node, Input::Storage(gaps.report()));
+        }
+        if self.nodes[node].disk.log.known_synced() < commits {
+            self.report_durable_commits(node);
+        }
+        self.nodes.schedule_timer(&mut self.agenda, node);
+        self.faults.on_trigger(&mut self.agenda, &mut self.meter, node, Trigger::Started);
+    }
+
+    pub fn on_timer(&mut self, node: NodeIndex, start: u32) {
+        let process = &mut self.nodes[node];
+        if process.starts != start || process.timer_at.is_none_or(|at| at > self.agenda.now()) {
+            return;
+        }
+        (process.timer_at, process.timer_for) = (None, None);
+        let now = process.clock.read(self.agenda.now()).monotonic;
+        if process.node.as_ref().and_then(Node::next_timeout).is_some_and(|wanted| wanted <= now) {
+            self.handle(node, Input::Timeout);
+        } else {
+            self.nodes.schedule_timer(&mut self.agenda, node);
+        }
+    }
+
+    #[inline(always)]
+    pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, message: Message) {
+        self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
+        let bytes_before = self.meter.bytes_received();
+        self.handle(to, Input::Peer { from: from.id(), message });
+        self.meter.on_delivery(traffic, bytes_before);
+        if traffic == Traffic::Gossip {
+            self.meter.measure_spread(self.agenda.now(), &self.nodes);
+        }
+    }
+
+    /// Passes an input to a node, and executes the resulting outputs. A node that is down receives nothing.
+    pub fn handle(&mut self, node: NodeIndex, input: Input) {
+        self.record(|recorder, snapshot| recorder.record_input(snapshot, node, &input));
+        if self.nodes[node].node.is_none() {
+            return;
+        }
+        self.meter.on_input(self.agenda.now(), node, &input);
+        self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, &input));
+        let process = &mut self.nodes.processes[node.position()];
+        let now = process.clock.read(self.agenda.now());
+        let Some(core) = &mut process.node else { return };
+        let mut outbox = mem::take(&mut self.nodes.outbox);
+        let copy = self.audience.node_listener().is_some().then(|| Box::new(input.clone()));
+        core.handle(now, input, &mut outbox);
+        if let (Some(listener), Some(input)) = (self.audience.node_listener(), &copy) {
+            listener(NodeEvent::Heard {
+                node: node.index(),
+                now,
+                input,
+                outputs: outbox.outputs(),
+                next: core.next_timeout(),
+            });
+        }
+        self.execute_outputs(node, &mut outbox);
+        self.nodes.outbox = outbox;
+        self.nodes.schedule_timer(&mut self.agenda, node);
+    }
+
+    fn execute_outputs(&mut self, node: NodeIndex, outbox: &mut Outbox) {
+        let mut starts_over = false;
+        // Outputs are large, so they are not moved. Only their contents are taken, and arbitrary values remain.
+        for output in outbox.outputs_mut() {
+            self.inform(|oracle, snapshot| oracle.on_output(snapshot, node, output));
+            self.record(|recorder, snapshot| recorder.record_output(snapshot, node, output));
+            if self.faults.has_aimed_faults() {
+                self.faults.watch_output(&mut self.agenda, &mut self.meter, node, output);
+            }
+            match output {
+                Output::Reply(reply) => {
+                    let result = mem::replace(&mut reply.result, Err(ClientError::NoType));
+                    self.respond(reply.call, Some(result));
+                }
+                Output::Send { to, message } => self.send(node, *to, message),
+                Output::Storage(request) => {
+                    let op = mem::replace(&mut request.op, StorageOp::Occupied);
+                    self.submit(node, StorageRequest { ticket: request.ticket, op });
+                }
+                Output::AdminReply(reply) => {
+                    self.on_application_change(reply);
+                    self.on_admin_reply(reply);
+                }
+                Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
+                Output::Coverage(reply) => {
+                    self.calls.listings.on_reply(&mut self.agenda, &mut self.meter, reply);
+                }
+                Output::StartOver { .. } => starts_over = true,
+                // Simulated nodes need no addresses to reach each other.
+                Output::Contact { .. } => {}
+                &mut Output::Event(CoreEvent::StoreStalled { ticket }) => {
+                    self.agenda
+                        .schedule(0, Event::CancelUpdate { node, start: self.nodes[node].starts, ticket });
+                }
+                Output::Event(event) => {
+                    self.observe_membership(node, event);
+                    self.calls.observe_writes(node, event);
+                    // The siblings that the simulator's own gets find are no part of what clients saw.
+                    if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
+                        self.meter.count_event(self.agenda.now(), event);
+                    }
+                }
+            }
+        }
+        drop(outbox.drain());
+        if starts_over {
+            self.agenda
+                .schedule_at(self.agenda.now(), Event::StartOver { node, start: self.nodes[node].starts });
+        }
+    }
+
+    /// Takes `message`, and leaves an arbitrary one in its place. A call would copy it once more, so this is inlined.
+    #[inline(always)]
+    pub fn send(&mut self, from: NodeIndex, to: NodeId, message: &mut Message) {
+        let to = NodeIndex::from_id(to);
+        if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
+            self.meter.count(Counter::DigestReplies);
+        }
+        let traffic = self.meter.traffic_of(self.agenda.now(), &self.nodes, (from, to), message);
+        let mut arrivals = self.network.send(self.agenda.now(), (from, to), message);
+        let (first, second) = (arrivals.next(), arrivals.next());
+        let arrivals = [first, second].map(|after| Some(self.agenda.now() + after?));
+        self.record(|recorder, snapshot| {
+            recorder.record_send(snapshot, (from, to), (traffic, message), arrivals);
+        });
+        if let Some(second) = second {
+            self.agenda.schedule(second, Event::Deliver { from, to, traffic, message: message.clone() });
+        }
+        if let Some(first) = first {
+            let message = mem::replace(message, Message::Liveness(LivenessMessage::Ping));
+            self.agenda.schedule(first, Event::Deliver { from, to, traffic, message });
+        }
+    }
+
+    fn observe_membership(&mut self, node: NodeIndex, event: &CoreEvent) {
+        match event {
+            CoreEvent::RingChanged { .. } => {
+                self.nodes.update_ring(self.agenda.now(), node);
+                self.record(|recorder, snapshot| recorder.record_ring(snapshot, node));
+                self.inform(|oracle, snapshot| oracle.on_ring_changed(snapshot, node));
+            }
+            CoreEvent::Suspected { node: suspect } => {
+                self.meter.on_suspicion(self.agenda.now(), *suspect, &self.nodes);
+            }
+            CoreEvent::MemberChanged { .. } => {
+                self.inform(|oracle, snapshot| oracle.on_members_changed(snapshot, node));
+            }
+            _ => {}
+        }
+    }
+}

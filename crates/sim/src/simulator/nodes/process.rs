@@ -1,0 +1,205 @@
+//! Simulates the process of a node: the protocol core, its disk and its clocks.
+
+use std::collections::VecDeque;
+
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::ring::Ring;
+use cartwheel_core::storage::Ticket;
+use cartwheel_core::time::Instant;
+use cartwheel_core::version::Policy;
+use cartwheel_core::{Config, Node, RepairMechanisms, Status};
+
+use super::clock::Clock;
+use super::device::Device;
+use super::disk::{Disk, Limits};
+use super::disk_errors::DiskErrors;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Scenario, Span};
+use crate::simulator::streams::{Component, Stream, Streams};
+
+#[derive(Debug)]
+pub(crate) struct Process {
+    pub config: Config,
+    /// Events that were scheduled for an earlier start are ignored.
+    pub starts: u32,
+    /// `None`: the node is down.
+    pub node: Option<Node>,
+    /// Founders exist from the beginning, spare nodes from their first start, and dead nodes not any more.
+    pub exists: bool,
+    pub disk: Disk,
+    pub clock: Clock,
+    pub(super) store_ids: Stream,
+    pub started_ns: u64,
+    pub paused_until_ns: u64,
+    /// The time at which the updates that wait for a pause or a stall are due again.
+    pub updates_resume_ns: u64,
+    /// The end of the latest crash or restart. It is 0 while the node runs.
+    pub down_until_ns: u64,
+    pub crash_loop_until_ns: u64,
+    pub disk_errors: DiskErrors,
+    /// Earlier copies of the disk, each with its time. Some faults replace the disk by one of them.
+    pub copies: Vec<(u64, Disk)>,
+    /// The last copy of the disk that was made while the node was stopped, with its time.
+    pub stopped_copy: Option<(u64, Disk)>,
+    pub client_requests: u64,
+    /// The reads and updates of records while clients work.
+    pub disk_requests: u64,
+    /// The queue of the disk, if the scenario simulates it as one device.
+    pub device: Device,
+    /// The updates that the disk has yet to apply, in order.
+    pub(super) queued_updates: VecDeque<Ticket>,
+    /// The time at which the disk has applied all updates that were submitted so far.
+    pub(super) disk_free_at: u64,
+    /// The time of the earliest scheduled timer event since the last start.
+    pub(super) timer_at: Option<u64>,
+    /// The timeout of the node for which a timer event has been scheduled last.
+    pub(super) timer_for: Option<Instant>,
+}
+
+impl Process {
+    pub fn new(node: NodeIndex, scenario: &Scenario, config: &Config, streams: Streams) -> Self {
+        let mut clock = streams.stream(Component::Clock { node: node.index() });
+        let offset_max = scenario.clock.offset_max.ns() / 1_000;
+        let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
+        let mut store_ids = streams.stream(Component::Stores { node: node.index() });
+        Self {
+            config: Config { node: node.id(), ..config.clone() },
+            starts: 0,
+            node: None,
+            exists: node.index() < scenario.cluster.nodes,
+            disk: Disk::new(StoreId(store_ids.bits()), scenario.cluster.partitions)
+                .with_limits(Limits::of(&scenario.disk)),
+            clock: Clock {
+                offset_us: clock.between(0, 2 * offset_max) as i64 - offset_max as i64,
+                drift_ppb: clock.between(0, 2 * drift_max) as i64 - drift_max as i64,
+                suspended_ns: 0,
+                tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
+            },
+            store_ids,
+            started_ns: 0,
+            paused_until_ns: 0,
+            updates_resume_ns: 0,
+            down_until_ns: 0,
+            crash_loop_until_ns: 0,
+            disk_errors: DiskErrors::default(),
+            copies: Vec::new(),
+            stopped_copy: None,
+            client_requests: 0,
+            disk_requests: 0,
+            device: Device::default(),
+            queued_updates: VecDeque::new(),
+            disk_free_at: 0,
+            timer_at: None,
+            timer_for: None,
+        }
+    }
+
+    /// Returns the time since which the process has run without a pause, or `None` if it is down or paused.
+    pub fn up_since(&self, now_ns: u64) -> Option<u64> {
+        let is_up = self.node.is_some() && self.paused_until_ns <= now_ns;
+        is_up.then(|| self.started_ns.max(self.paused_until_ns))
+    }
+
+    /// Returns `None` while the node is down.
+    pub fn status(&self) -> Option<Status<'_>> {
+        self.node.as_ref().map(Node::status)
+    }
+
+    pub fn is_gone(&self) -> bool {
+        let own = self.status().and_then(|status| status.cluster().status(status.node()));
+        !self.exists || own.is_some_and(MemberStatus::is_gone)
+    }
+
+    /// Checks whether the node runs and takes part in the cluster: it is not starting, and its disk is not an old copy.
+    pub fn takes_part(&self, now_ns: u64) -> bool {
+        let now = self.clock.read(now_ns).monotonic;
+        self.status().is_some_and(|status| status.held_back(now).is_none())
+    }
+
+    /// Returns the time since which the process has run without a pause and without errors or stalls of its disk.
+    pub fn well_since(&self, now_ns: u64) -> Option<u64> {
+        Some(self.up_since(now_ns)?.max(self.disk_errors.none_since(now_ns)?))
+    }
+
+    /// Returns the disk and all copies of it that a fault can put back.
+    pub fn disks(&self) -> impl Iterator<Item = &Disk> {
+        let copies = self.copies.iter().chain(&self.stopped_copy).map(|(_, copy)| copy);
+        self.exists.then_some(&self.disk).into_iter().chain(copies)
+    }
+
+    pub(super) fn reset_for_start(&mut self, now_ns: u64) {
+        self.starts += 1;
+        self.queued_updates.clear();
+        self.device = Device::default();
+        self.disk_free_at = 0;
+        (self.timer_at, self.timer_for) = (None, None);
+        self.started_ns = now_ns;
+        (self.paused_until_ns, self.updates_resume_ns) = (0, 0);
+        self.down_until_ns = 0;
+    }
+
+    pub fn wipe_disk(&mut self) {
+        self.disk = self.new_disk();
+    }
+
+    /// Removes an update from the queue, if at least `ahead` others are before it.
+    pub(super) fn take_update(&mut self, ticket: Ticket, ahead: usize) -> Option<Ticket> {
+        let at = self.queued_updates.binary_search(&ticket).ok().filter(|at| *at >= ahead)?;
+        self.queued_updates.remove(at)
+    }
+
+    pub fn new_disk(&mut self) -> Disk {
+        Disk::new(StoreId(self.store_ids.bits()), self.config.ring.partitions()).with_limits(self.disk.limits)
+    }
+
+    /// Returns the newest copy of the disk that was made at `at_ns` or earlier, or else the oldest copy.
+    pub fn copy_of(&self, at_ns: u64) -> Option<Disk> {
+        let taken_before = self.copies.iter().rev().find(|(taken, _)| *taken <= at_ns);
+        taken_before.or(self.copies.first()).map(|(_, copy)| copy.clone())
+    }
+}
+
+/// Returns the settings of the first node. Those of the others differ only in the id.
+pub(crate) fn config(scenario: &Scenario, ring: Ring) -> Config {
+    let cluster = &scenario.cluster;
+    Config {
+        founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
+        shares: scenario.founders_shares(),
+        n: cluster.n,
+        r: cluster.r.0,
+        w: cluster.w.0,
+        policy: if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings },
+        read_policy: scenario.read_policy(),
+        request_timeout: cluster.request_timeout.duration(),
+        replica_timeout: cluster.replica_timeout.duration(),
+        forward_timeout: cluster.replica_timeout.duration(),
+        suspect_after: cluster.suspect_after,
+        probe_interval: cluster.hint_interval.duration(),
+        hint_interval: cluster.hint_interval.duration(),
+        anti_entropy_interval: cluster.anti_entropy_interval.duration(),
+        past_entries_max: cluster.past_entries_max,
+        hint_bytes_max: cluster.hint_bytes_max,
+        siblings_bytes_max: cluster.siblings_bytes_max,
+        data_type_bytes_max: cluster.data_type_bytes_max,
+        digest_reply_bytes_min: Some(cluster.digest_reply_bytes_min.into()),
+        swim_interval: cluster.swim_interval.duration(),
+        gossip_interval: cluster.gossip_interval.duration(),
+        start_wait: cluster.gossip_interval.duration(),
+        handoff_interval: cluster.hint_interval.duration(),
+        expiry_interval: scenario.expiry.as_ref().map(|_| std::time::Duration::from_secs(1)),
+        reap_after: (!cluster.reap_after.is_zero()).then(|| cluster.reap_after.duration()),
+        background_latency_target: cluster.background_latency_target.0.map(Span::duration),
+        background_window: cluster.background_window.duration(),
+        background_rate_min: cluster.background_rate_min,
+        background_rate_max: cluster.background_rate_max,
+        background_pause_factor: cluster.background_pause_factor,
+        healing: RepairMechanisms {
+            anti_entropy: cluster.anti_entropy,
+            read_repair: cluster.read_repair,
+            hints: cluster.hints,
+        },
+        flaw: scenario.flaw,
+        ..Config::new(NodeId(1), ring)
+    }
+}

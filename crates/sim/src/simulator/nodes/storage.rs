@@ -1,0 +1,229 @@
+//! Executes the storage requests of the nodes on their disks, with latencies, errors and syncs.
+
+use cartwheel_core::replica::{Change, Update, UpdateError};
+use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::{Input, Key};
+
+use super::device::{Job, latency_of, work};
+use super::disk_errors::ErrorRate;
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Span};
+use crate::simulator::Simulator;
+use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::streams::Draws;
+
+/// The time for which a node is down after its disk has failed, and accepts no more updates.
+const DISK_FAILURE_DOWNTIME: Span = Span::from_ms(500);
+
+impl Simulator<'_> {
+    /// Schedules the execution of a storage request. Only updates wait for each other, unless the disk is one device.
+    #[inline(always)]
+    pub fn submit(&mut self, node: NodeIndex, request: StorageRequest) {
+        let is_counted = matches!(request.op, StorageOp::Read { .. } | StorageOp::Apply { .. })
+            && self.agenda.is_fault_phase();
+        self.nodes[node].disk_requests += u64::from(is_counted);
+        if let StorageOp::Apply { .. } = request.op {
+            self.nodes[node].queued_updates.push_back(request.ticket);
+        }
+        if self.scenario.disk.device.is_some() {
+            self.nodes[node].device.enqueue(request);
+            return self.start_next_job(node);
+        }
+        let took = latency_of(&self.scenario.disk, &request.op).sample(&mut storage_draws(
+            &mut self.agenda,
+            node,
+            &request.op,
+        ));
+        let process = &mut self.nodes[node];
+        let at = if let StorageOp::Apply { .. } = request.op {
+            process.disk_free_at = process.disk_free_at.max(self.agenda.now()) + took;
+            process.disk_free_at
+        } else {
+            self.agenda.now() + took
+        };
+        self.agenda.schedule_at(at, Event::Storage { node, start: process.starts, request });
+    }
+
+    pub fn on_storage(&mut self, node: NodeIndex, start: u32, request: StorageRequest) {
+        let process = &mut self.nodes[node];
+        if process.starts != start || process.node.is_none() {
+            return;
+        }
+        let StorageRequest { ticket, op } = request;
+        if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
+            return self.finish_job(node);
+        }
+        let rate = process.disk_errors.rate_of(&op);
+        let fails = self.fails(node, rate, classify(&op).1);
+        let completion = match op {
+            StorageOp::Apply { key, update } if !fails => {
+                StorageCompletion::Applied { ticket, result: self.apply(node, ticket, &key, &update) }
+            }
+            StorageOp::Scan { scan } if !fails && let Some(host) = &self.host => StorageCompletion::Found {
+                ticket,
+                result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
+            },
+            op => self.nodes[node].disk.execute(ticket, op, fails),
+        };
+        self.finish_job(node);
+        self.handle(node, Input::Storage(completion));
+    }
+
+    /// Lets an update fail at once, unless it is the one on which the disk hangs. The real store cannot take that one back either.
+    pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
+        let process = &mut self.nodes[node];
+        if process.starts == start && process.take_update(ticket, 1).is_some() {
+            let result = Err(StorageError::Failed);
+            self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
+        }
+    }
+
+    /// Decides whether an operation of the disk fails, and counts it if so.
+    fn fails(&mut self, node: NodeIndex, (rate, counter): (ErrorRate, Counter), subject: Subject) -> bool {
+        let fails = self.agenda.now() < rate.until_ns
+            && self.agenda.disk_draws(node, DiskWork::Fail, subject).below(rate.one_in.into()) == 0;
+        if let Some(origin) = rate.origin.filter(|_| fails) {
+            self.meter.count(counter);
+            self.faults.log.note(origin, Ok(()));
+        }
+        fails
+    }
+
+    fn apply(
+        &mut self,
+        node: NodeIndex,
+        ticket: Ticket,
+        key: &Key,
+        update: &Update,
+    ) -> Result<Result<Change, UpdateError>, StorageError> {
+        let disk = &mut self.nodes[node].disk;
+        let before = disk.read(key).clone();
+        let result = disk.try_apply(ticket, key, update).inspect_err(|error| {
+            if *error == StorageError::Failed {
+                self.meter.count(Counter::RecordsTooLarge);
+            }
+        })?;
+        if let Ok(change) = &result {
+            self.inform(|oracle, snapshot| oracle.on_update(snapshot, node, key, update, &before, change));
+            self.checkpoints.note_stored_state(
+                self.agenda.now(),
+                &self.clients,
+                &mut self.oracle,
+                node,
+                key,
+                &change.siblings,
+            );
+        }
+        self.record(|recorder, snapshot| {
+            recorder.record_update(snapshot, node, (key, &before), update, &result);
+        });
+        self.begin_sync(node);
+        Ok(result)
+    }
+
+    pub fn begin_sync(&mut self, node: NodeIndex) {
+        if self.scenario.disk.device.is_some() {
+            self.nodes[node].device.enqueue_sync();
+            return self.start_next_job(node);
+        }
+        if self.write_batch(node) {
+            let start = self.nodes[node].starts;
+            let took = self.scenario.disk.sync.sample(&mut self.agenda.disk_draws(
+                node,
+                DiskWork::Sync,
+                Subject::NONE,
+            ));
+            self.agenda.schedule(took, Event::Synced { node, start });
+        }
+    }
+
+    /// Returns whether a sync of the batch has to be scheduled.
+    fn write_batch(&mut self, node: NodeIndex) -> bool {
+        let written = self.nodes[node].disk.write_batch();
+        written.unwrap_or_else(|_| {
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            false
+        })
+    }
+
+    pub fn on_synced(&mut self, node: NodeIndex, start: u32) {
+        let process = &self.nodes[node];
+        if process.starts != start || process.node.is_none() {
+            return;
+        }
+        let fails = self.fails(node, (process.disk_errors.syncs, Counter::SyncErrors), Subject::NONE);
+        let Ok(through) = self.nodes[node].disk.log.sync(fails) else {
+            _ = self.crash(node, DISK_FAILURE_DOWNTIME);
+            return;
+        };
+        self.finish_job(node);
+        if let Some(through) = through {
+            if self.scenario.disk.device.is_none() {
+                self.begin_sync(node);
+            }
+            self.report_durable_commits(node);
+            self.handle(node, Input::Storage(StorageCompletion::Synced { through }));
+        }
+    }
+
+    pub fn report_durable_commits(&mut self, node: NodeIndex) {
+        let commits = self.nodes[node].disk.log.known_synced();
+        self.handle(node, Input::Storage(StorageCompletion::Holds { commits }));
+    }
+
+    fn finish_job(&mut self, node: NodeIndex) {
+        self.nodes[node].device.is_busy = false;
+        self.start_next_job(node);
+    }
+
+    fn start_next_job(&mut self, node: NodeIndex) {
+        let disk_spec = &self.scenario.disk;
+        let Some(spec) = &disk_spec.device else { return };
+        let start = self.nodes[node].starts;
+        while let Some(job) = self.nodes[node].device.next_job() {
+            let (took, event) = match job {
+                Job::Request(request) => {
+                    let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
+                    let mut draws = storage_draws(&mut self.agenda, node, &request.op);
+                    let latency = latency_of(disk_spec, &request.op);
+                    let waits: u64 = (0..accesses).map(|_| latency.sample(&mut draws)).sum();
+                    let took = waits + records as u64 * spec.scanned.ns() + bytes * spec.kib.ns() / 1_024;
+                    (took, Event::Storage { node, start, request: *request })
+                }
+                Job::Sync => {
+                    if !self.write_batch(node) {
+                        continue;
+                    }
+                    let mut draws = self.agenda.disk_draws(node, DiskWork::Sync, Subject::NONE);
+                    (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
+                }
+            };
+            self.nodes[node].device.is_busy = true;
+            self.agenda.schedule(took, event);
+        }
+    }
+}
+
+fn storage_draws(agenda: &mut Agenda, node: NodeIndex, op: &StorageOp) -> Draws {
+    let (work, subject) = classify(op);
+    agenda.disk_draws(node, work, subject)
+}
+
+/// Classifies `op` for its random numbers.
+fn classify(op: &StorageOp) -> (DiskWork, Subject) {
+    match op {
+        StorageOp::Read { key } => (DiskWork::Read, Subject::key(key)),
+        StorageOp::Apply { key, .. } => (DiskWork::Write, Subject::key(key)),
+        StorageOp::ScanHints { home, .. } => (DiskWork::ScanHints, Subject::number(home.0 as u32)),
+        StorageOp::TreeHashes { partition, .. } => (DiskWork::TreeHashes, Subject::number(partition.0)),
+        StorageOp::LeafKeys { partition, .. } => (DiskWork::LeafKeys, Subject::number(partition.0)),
+        StorageOp::ScanPartition { partition, .. } => (DiskWork::ScanPartition, Subject::number(partition.0)),
+        StorageOp::ScanTombstones { .. } => (DiskWork::ScanTombstones, Subject::NONE),
+        StorageOp::ScanExpired { .. } => (DiskWork::ScanExpired, Subject::NONE),
+        StorageOp::Names { .. } => (DiskWork::Names, Subject::NONE),
+        StorageOp::SaveCluster { .. } => (DiskWork::SaveCluster, Subject::NONE),
+        StorageOp::Occupied => (DiskWork::Occupied, Subject::NONE),
+        StorageOp::Scan { .. } => (DiskWork::Scan, Subject::NONE),
+    }
+}

@@ -1,0 +1,295 @@
+//! Takes the [measurements](Measurements) of a run. The meter draws no random numbers and schedules no events.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::version::Siblings;
+use cartwheel_core::{Answer, Event as CoreEvent, Input, Key, Purpose};
+
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Scenario};
+use crate::simulator::network::message_role::{Role, classify};
+use crate::simulator::network::{Network, PendingRequests};
+use crate::simulator::nodes::Nodes;
+use crate::simulator::nodes::process::Process;
+use crate::simulator::oracle::Oracle;
+use crate::simulator::workload::{Clients, FinishedRequest, WriteSet};
+use crate::views::operations::Staleness;
+use crate::views::report::{Measurements, NodeLoad, Report, Traffic};
+use crate::views::timeline::Timeline;
+use crate::views::trace::TraceDigest;
+
+#[derive(Default)]
+pub(crate) struct Meter {
+    digest: TraceDigest,
+    counters: BTreeMap<Counter, u64>,
+    siblings_max: u32,
+    pub timeline: Timeline,
+    bytes_received: u64,
+    bytes: [u64; Traffic::ALL.len()],
+    /// The requests to replicas that no client has caused.
+    background_requests: PendingRequests<Traffic>,
+    /// The stopped nodes that some member does not suspect yet: since when they are down, and whether any member does.
+    undetected: BTreeMap<NodeIndex, (u64, bool)>,
+    detect_first_ns: Mean,
+    detect_all_ns: Mean,
+    /// The time of the first change of properties that some member does not know yet.
+    spreading_since_ns: Option<u64>,
+    spread_ns: Mean,
+    pub converged_ns: Option<u64>,
+    clock_entries: Mean,
+    clock_entries_max: u64,
+}
+
+#[derive(Debug, Default)]
+struct Mean {
+    sum: u64,
+    count: u64,
+}
+
+impl Mean {
+    fn add(&mut self, value: u64) {
+        (self.sum, self.count) = (self.sum + value, self.count + 1);
+    }
+
+    fn us(&self) -> Option<u64> {
+        self.sum.checked_div(self.count).map(|ns| ns / 1_000)
+    }
+}
+
+impl Meter {
+    fn on_get(&mut self, answer: &Answer) {
+        let entries = answer.context().0.entries().len() as u64;
+        self.clock_entries.add(entries);
+        self.clock_entries_max = self.clock_entries_max.max(entries);
+    }
+
+    pub fn on_stop(&mut self, now_ns: u64, node: NodeIndex) {
+        self.undetected.insert(node, (now_ns, false));
+    }
+
+    pub fn on_start(&mut self, node: NodeIndex) {
+        self.undetected.remove(&node);
+    }
+
+    pub fn on_suspicion(&mut self, now_ns: u64, suspect: NodeId, nodes: &Nodes) {
+        let node = NodeIndex::from_id(suspect);
+        let Some((since_ns, is_noticed)) = self.undetected.get_mut(&node) else { return };
+        if !std::mem::replace(is_noticed, true) {
+            self.detect_first_ns.add(now_ns - *since_ns);
+        }
+        let mut members = nodes.iter().filter_map(Process::status).filter(|status| status.serves());
+        if members.all(|status| status.suspected().contains(&suspect)) {
+            self.detect_all_ns.add(now_ns - *since_ns);
+            self.undetected.remove(&node);
+        }
+    }
+
+    pub fn count(&mut self, counter: Counter) {
+        *self.counters.entry(counter).or_default() += 1;
+    }
+
+    /// Takes over the totals that other parts have counted themselves.
+    pub fn set_counts(&mut self, counts: impl IntoIterator<Item = (Counter, u64)>) {
+        self.counters.extend(counts);
+    }
+
+    #[inline(always)]
+    pub fn on_input(&mut self, now_ns: u64, node: NodeIndex, input: &Input) {
+        let bytes = self.digest.add(now_ns, node.index(), input);
+        if let Input::Peer { .. } = input {
+            self.bytes_received += bytes;
+        }
+    }
+
+    pub fn bytes_received(&self) -> u64 {
+        self.bytes_received
+    }
+
+    /// Only the digest learns the size of a message, so the caller passes the total from before the delivery.
+    pub fn on_delivery(&mut self, traffic: Traffic, bytes_before: u64) {
+        self.bytes[traffic as usize] += self.bytes_received - bytes_before;
+    }
+
+    pub fn on_setting_changed(&mut self, now_ns: u64) {
+        self.spreading_since_ns.get_or_insert(now_ns);
+    }
+
+    /// Returns the staleness of a get of a plain value.
+    pub fn measure_request(
+        &mut self,
+        clients: &Clients,
+        oracle: &Oracle,
+        request: &FinishedRequest,
+    ) -> Option<Staleness> {
+        let answer = request.answer.as_ref().filter(|_| request.kind == "get")?;
+        self.on_get(answer);
+        if !clients.log.is_plain(request.key) {
+            return None;
+        }
+        let staleness = staleness(clients, oracle, request.key, request.start_ns, &answer.siblings);
+        if staleness.versions > 0 {
+            self.count(Counter::StaleReads);
+        }
+        if clients.truth().has_false_conflict(&answer.siblings) {
+            self.count(Counter::FalseConflicts);
+        }
+        Some(staleness)
+    }
+
+    pub fn count_event(&mut self, now_ns: u64, event: &CoreEvent) {
+        if let CoreEvent::HintDelivered { .. } | CoreEvent::AntiEntropyRepair { .. } = event {
+            self.timeline.record_background(now_ns);
+        }
+        let counter = match event {
+            CoreEvent::HintStored { .. } => Counter::HintsStored,
+            CoreEvent::HintRefused { .. } => Counter::HintsRefused,
+            CoreEvent::SiblingRefused { .. } => Counter::SiblingsRefused,
+            CoreEvent::HintDelivered { .. } => Counter::HintsDelivered,
+            CoreEvent::SloppyWrite { .. } => Counter::SloppyWrites,
+            CoreEvent::ReadRepair { .. } => Counter::ReadRepairs,
+            CoreEvent::AntiEntropyRepair { .. } => Counter::AntiEntropyRepairs,
+            CoreEvent::SiblingsRead { count, .. } => {
+                self.siblings_max = self.siblings_max.max(*count);
+                Counter::SiblingReads
+            }
+            CoreEvent::Suspected { .. } => Counter::Suspicions,
+            CoreEvent::Forwarded { .. } => Counter::Forwards,
+            CoreEvent::RequestRepeated { .. } => Counter::RequestsRepeated,
+            CoreEvent::HintRedirected { .. } => Counter::HintsRedirected,
+            CoreEvent::RingChanged { .. } => Counter::RingChanges,
+            CoreEvent::RingSuperseded { .. } => Counter::RingsSuperseded,
+            CoreEvent::PartitionReceived { .. } => Counter::PartitionsReceived,
+            CoreEvent::PartitionRecovered { .. } => Counter::PartitionsRecovered,
+            CoreEvent::HandedOver { .. } => Counter::RecordsHandedOver,
+            CoreEvent::Reaped { .. } => Counter::TombstonesReaped,
+            CoreEvent::BackgroundThrottled { .. } => Counter::BackgroundThrottles,
+            CoreEvent::RecordDamaged { .. } => Counter::RecordsDamaged,
+            CoreEvent::OldDataKept => Counter::OldDataKept,
+            CoreEvent::RecordMended { .. } => Counter::RecordsMended,
+            _ => return,
+        };
+        self.count(counter);
+    }
+
+    /// `from` has just sent `message`.
+    #[inline(always)]
+    pub fn traffic_of(
+        &mut self,
+        now_ns: u64,
+        nodes: &Nodes,
+        (from, to): (NodeIndex, NodeIndex),
+        message: &Message,
+    ) -> Traffic {
+        let usual = match message {
+            Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) => {
+                Traffic::Gets
+            }
+            Message::Replica(_) => Traffic::Puts,
+            Message::Forward(_) => return Traffic::Puts,
+            Message::Liveness(_) | Message::Swim(_) => return Traffic::FailureDetection,
+            Message::AntiEntropy(_) => return Traffic::MerkleTrees,
+            Message::Membership(_) => return Traffic::Gossip,
+            Message::Reap(_) => return Traffic::Reaping,
+            Message::Coverage(_) => return Traffic::Listings,
+        };
+        let requests = &mut self.background_requests;
+        let op = match classify(message).1 {
+            Role::Request(op, _) => op,
+            Role::PartialReply(op) | Role::FinalReply(op) => {
+                return requests.get((to, from), op).unwrap_or(usual);
+            }
+            Role::OneWay => return usual,
+        };
+        let traffic = match nodes[from].status().map(|status| status.purpose_of(op)) {
+            Some(Purpose::Get) => return Traffic::Gets,
+            Some(Purpose::ReadRepair) => Traffic::ReadRepair,
+            Some(Purpose::HintDelivery) => Traffic::Hints,
+            Some(Purpose::AntiEntropy) => Traffic::AntiEntropy,
+            Some(Purpose::Handoff) => Traffic::Handoff,
+            _ => return Traffic::Puts,
+        };
+        requests.add(now_ns, (from, to), op, traffic);
+        traffic
+    }
+
+    /// A node has handled a message with gossip.
+    pub fn measure_spread(&mut self, now_ns: u64, nodes: &Nodes) {
+        if let Some(since_ns) = self.spreading_since_ns.filter(|_| nodes.cluster_states_agree()) {
+            self.spread_ns.add(now_ns - since_ns);
+            self.spreading_since_ns = None;
+        }
+    }
+
+    pub fn measurements(
+        &self,
+        scenario: &Scenario,
+        nodes: &Nodes,
+        network: &Network,
+        clients: &Clients,
+    ) -> Measurements {
+        let load = |(process, node): (&Process, NodeIndex)| NodeLoad {
+            node: node.to_string(),
+            zone: network.sites.zone_of_node(node.position()).map(str::to_owned),
+            is_member: !process.is_gone(),
+            copies: if process.exists { process.disk.keys().count() as u64 } else { 0 },
+            client_requests: process.client_requests,
+            disk_requests: process.disk_requests,
+        };
+        let entries = &self.clock_entries;
+        Measurements {
+            bytes: Traffic::ALL.iter().copied().zip(self.bytes).collect(),
+            converge_us: self.converged_ns.map(|ns| (ns - scenario.duration.ns()) / 1_000),
+            detect_first_us: self.detect_first_ns.us(),
+            detect_all_us: self.detect_all_ns.us(),
+            spread_us: self.spread_ns.us(),
+            clock_entries_mean: (entries.count > 0).then(|| entries.sum as f64 / entries.count as f64),
+            clock_entries_max: self.clock_entries_max,
+            nodes: nodes.indexed().filter(|(it, _)| it.starts > 0).map(load).collect(),
+            ..clients.measurements()
+        }
+    }
+
+    pub fn trace_digest(&self) -> String {
+        format!("{:032x}", self.digest.value())
+    }
+
+    /// The other fields of the report have their defaults.
+    pub fn into_report(self, now_ns: u64) -> Report {
+        Report {
+            trace_digest: self.trace_digest(),
+            bytes_received: self.bytes_received,
+            siblings_max: self.siblings_max,
+            counters: self.counters,
+            timeline: self.timeline.finish(now_ns),
+            ..Report::default()
+        }
+    }
+}
+
+/// A get misses a write unless it returns it, or a version whose writer had seen it, or the write was deleted and reaped. In a
+/// bucket with one value, it misses only writes that began after the returned one was acknowledged.
+fn staleness(
+    clients: &Clients,
+    oracle: &Oracle,
+    key: usize,
+    start_ns: u64,
+    returned: &Siblings,
+) -> Staleness {
+    let (name, truth): (&Key, _) = (&clients.keys()[key], clients.truth());
+    let mut shown: WriteSet = oracle.reaped_tombstones().shown_by(truth, name, returned);
+    let mut newer_from_ns = 0;
+    if oracle.findings.one_value.period(name).is_some() {
+        for write in truth.of_siblings(returned) {
+            shown.forget_before(truth.place(write).unwrap_or(0));
+            newer_from_ns = newer_from_ns.max(truth.acknowledged_ns(write).unwrap_or(u64::MAX));
+        }
+    }
+    let missed = truth.acknowledged_outside(key, &shown);
+    let missed = missed.filter(|(began_ns, acked_ns)| *began_ns >= newer_from_ns && *acked_ns <= start_ns);
+    missed.fold(Staleness::default(), |sum, (_, acked_ns)| Staleness {
+        versions: sum.versions + 1,
+        time_us: sum.time_us.max(start_ns / 1_000 - acked_ns / 1_000),
+    })
+}

@@ -1,0 +1,247 @@
+//! Simulates operators who change the cluster's members.
+
+use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan, PlanError};
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+
+use super::{Command, Console, Operator, RETRY_NS};
+use crate::node_index::NodeIndex;
+use crate::scenario::{Counter, Fault, Scenario};
+use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::faults::fault_log::{Origin, Strike};
+use crate::simulator::nodes::Nodes;
+use crate::simulator::nodes::process::Process;
+
+const TOO_FEW_MEMBERS: &str = "fewer than N members would have remained";
+
+#[derive(Debug)]
+pub(super) struct MembershipTask {
+    node: NodeIndex,
+    change: Change,
+    step: Step,
+    call: Option<CallId>,
+    /// The number of the next attempt. Scheduled events for earlier attempts are ignored.
+    attempt: u32,
+    origin: Origin,
+    /// The counter is taken when the cluster has made the change.
+    counter: Option<Counter>,
+    /// A change that was never staged is the work of another task.
+    was_staged: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Stage,
+    Commit,
+    /// The change is committed. The operator waits until all nodes know it, because a single one could lose its disk.
+    Verify,
+    /// The change does not fit the status of the node. The operator checks whether it is done or impossible.
+    CheckConflict,
+    /// The staged changes cannot be committed together. The operator clears them, and stages the change again.
+    Clear,
+    /// The change is impossible. The operator clears the staged changes, and ends the task.
+    Abandon,
+    Done,
+}
+
+impl Operator {
+    pub fn add_membership_task(
+        &mut self,
+        agenda: &mut Agenda,
+        node: NodeIndex,
+        change: Change,
+        origin: Origin,
+        counter: Counter,
+    ) {
+        // Two operators with different shares for one node would undo each other's change for ever.
+        if let Change::Reshare(_) = change {
+            let is_earlier =
+                |task: &&mut MembershipTask| task.node == node && matches!(task.change, Change::Reshare(_));
+            self.tasks.iter_mut().filter(is_earlier).for_each(|task| task.step = Step::Done);
+        }
+        self.tasks.push(MembershipTask {
+            node,
+            change,
+            step: Step::Stage,
+            call: None,
+            attempt: 0,
+            origin,
+            counter: Some(counter),
+            was_staged: false,
+        });
+        self.schedule_attempt(agenda, self.tasks.len() - 1, 0);
+    }
+
+    /// Checks whether `node` waits to become a member, but no operator has a task left that could make it one.
+    pub fn never_joins(&self, nodes: &Nodes, node: NodeIndex) -> bool {
+        let status = nodes[node].status().map(|status| status.cluster().status(node.id()));
+        status == Some(Some(MemberStatus::Joining)) && self.tasks.iter().all(MembershipTask::is_done)
+    }
+
+    /// Refuses a change that no later attempt can make, before it destroys a node or an operator waits for ever.
+    pub fn check_possible(
+        &self,
+        scenario: &Scenario,
+        nodes: &Nodes,
+        node: NodeIndex,
+        change: &Change,
+    ) -> Strike {
+        let (founders, tasks) = (scenario.cluster.nodes, &self.tasks);
+        let is_new = |node: NodeIndex| node.index() >= founders && nodes[node].starts == 0;
+        let joins_later = |node: NodeIndex| {
+            scenario.all_faults().any(|fault| match *fault {
+                Fault::Join { node: new, .. } | Fault::Replace { with: new, .. } => new == node.number(),
+                _ => false,
+            })
+        };
+        let departs = |node: NodeIndex| {
+            let is_departure =
+                |task: &&MembershipTask| !matches!(task.change, Change::Join(_) | Change::Reshare(_));
+            tasks.iter().filter(is_departure).any(|task| task.node == node && !task.has_failed())
+        };
+        let stays = |other: &NodeIndex| {
+            *other != node && (!is_new(*other) || joins_later(*other)) && !departs(*other)
+        };
+        let staying = nodes.indexes().filter(stays).count();
+        match change {
+            Change::Join(_) if !is_new(node) => Err("the node is no unused spare node"),
+            Change::Join(_) => Ok(()),
+            _ if is_new(node) && (change.is_forced() || !joins_later(node)) => Err("the node was no member"),
+            Change::Replace { with, .. } if !is_new(NodeIndex::from_id(*with)) => {
+                Err("`with` is no unused spare node")
+            }
+            Change::Remove if staying < nodes.rings.n.into() => Err(TOO_FEW_MEMBERS),
+            _ => Ok(()),
+        }
+    }
+
+    fn schedule_attempt(&mut self, agenda: &mut Agenda, task: usize, after_ns: u64) {
+        self.tasks[task].attempt += 1;
+        let attempt = self.tasks[task].attempt;
+        agenda.schedule(after_ns, Event::MembershipTask { task, attempt });
+    }
+
+    /// Addresses the request for the current step to the first serving node, except one that joins or departs by the task.
+    pub fn attempt_membership_task(
+        &mut self,
+        console: &mut Console<'_>,
+        task: usize,
+        attempt: u32,
+    ) -> Option<Command> {
+        if attempt != self.tasks[task].attempt {
+            return None;
+        }
+        if matches!(self.tasks[task].step, Step::Verify | Step::CheckConflict) {
+            self.check_change(console, task);
+        }
+        if self.tasks[task].step == Step::Done {
+            return None;
+        }
+        self.schedule_attempt(console.agenda, task, RETRY_NS);
+        let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
+        let at = console
+            .nodes
+            .serving()
+            .into_iter()
+            .find(|node| *node != subject || matches!(change, Change::Reshare(_)));
+        let (at, op) = (at?, self.tasks[task].op()?);
+        let call = console.calls.next_id();
+        self.tasks[task].call = Some(call);
+        Some((at, AdminRequest { call, op }))
+    }
+
+    /// Ends a task if all nodes know the change. The function starts it again if none does, because the change was
+    /// lost.
+    fn check_change(&mut self, console: &mut Console<'_>, task: usize) {
+        let entry = &self.tasks[task];
+        let serving = console.nodes.iter().filter_map(Process::status).filter(|status| status.serves());
+        let is_known: Vec<bool> = serving.map(|status| entry.is_done_in(status.cluster())).collect();
+        let (all, none, step) = (!is_known.contains(&false), !is_known.contains(&true), entry.step);
+        self.tasks[task].step = match (all, none) {
+            _ if is_known.is_empty() => step,
+            (true, _) => Step::Done,
+            // The change has become impossible.
+            (_, true) if step == Step::CheckConflict => Step::Done,
+            (_, true) => Step::Stage,
+            _ => Step::Verify,
+        };
+        let entry = &mut self.tasks[task];
+        let origin = entry.origin;
+        if let Some(counter) = entry.counter.take_if(|_| entry.was_staged && !none) {
+            console.meter.count(counter);
+            console.fault_log.note(origin, Ok(()));
+        } else if entry.step == Step::Done {
+            console.fault_log.note(origin, Err("the status of the node did not allow the change"));
+        }
+    }
+
+    pub fn on_membership_reply(&mut self, console: &mut Console<'_>, reply: &AdminReply) {
+        let Some(index) = self.tasks.iter().position(|task| task.call == Some(reply.call)) else { return };
+        let task = &mut self.tasks[index];
+        task.on_reply(&reply.result);
+        if task.step == Step::Abandon {
+            console.fault_log.note(task.origin, Err(TOO_FEW_MEMBERS));
+        }
+        // After an error, the next attempt is already scheduled.
+        if reply.result.is_ok() {
+            self.schedule_attempt(console.agenda, index, 0);
+        }
+    }
+}
+
+impl MembershipTask {
+    pub fn is_done(&self) -> bool {
+        self.step == Step::Done
+    }
+
+    fn has_failed(&self) -> bool {
+        matches!(self.step, Step::Abandon | Step::Done) && self.counter.is_some() && !self.change.is_forced()
+    }
+
+    fn op(&self) -> Option<AdminOp> {
+        match self.step {
+            Step::Stage => Some(AdminOp::Stage { node: self.node.id(), change: self.change.clone() }),
+            Step::Commit => Some(AdminOp::Commit { shown: None }),
+            Step::Clear | Step::Abandon => Some(AdminOp::Clear),
+            Step::Verify | Step::CheckConflict | Step::Done => None,
+        }
+    }
+
+    fn on_reply(&mut self, result: &Result<Option<Plan>, PlanError>) {
+        self.call = None;
+        self.was_staged |= self.step == Step::Stage && result.is_ok();
+        self.step = match (self.step, result) {
+            (Step::Stage, Ok(_)) => Step::Commit,
+            (Step::Commit, Ok(_)) => Step::Verify,
+            (Step::Clear, Ok(_)) => Step::Stage,
+            (Step::Abandon, Ok(_)) => Step::Done,
+            (Step::Stage, Err(PlanError::Status { .. })) => Step::CheckConflict,
+            (Step::Commit, Err(PlanError::TooFewMembers { .. })) if self.change == Change::Leave => {
+                Step::Abandon
+            }
+            (Step::Commit, Err(PlanError::Status { .. } | PlanError::TooFewMembers { .. })) => Step::Clear,
+            // Another operator has committed or cleared the staged changes.
+            (Step::Commit, Err(PlanError::NothingToDo)) => Step::Stage,
+            // A forced change never waits for an ownership change. So it is not staged any more: the node that committed
+            // it was lost before it could tell the others.
+            (Step::Commit, Err(PlanError::Moving)) if self.change.is_forced() => Step::Stage,
+            (step, _) => step,
+        };
+    }
+
+    fn is_done_in(&self, cluster: &Cluster) -> bool {
+        let at_least = |node: NodeId, status: MemberStatus| cluster.status(node) >= Some(status);
+        let node = self.node.id();
+        match &self.change {
+            Change::Join(_) => at_least(node, MemberStatus::Member),
+            Change::Reshare(share) => {
+                cluster.members.get(&node).is_some_and(|member| member.share.value == *share)
+            }
+            Change::Leave => at_least(node, MemberStatus::Leaving),
+            Change::Remove => at_least(node, MemberStatus::Left),
+            Change::Replace { with, .. } => {
+                at_least(node, MemberStatus::Leaving) && at_least(*with, MemberStatus::Member)
+            }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Draws the size of the cluster and the settings of its nodes.
+
+use cartwheel_core::Quorum;
+
+use super::pick;
+use crate::scenario::{ClusterSpec, KindSpec, QuorumSpec, Scenario, Span, TargetSpec};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream) -> ClusterSpec {
+    let nodes = stream.between(3, 9) as u32;
+    let n = stream.between(1, u64::from(nodes.min(5))) as u8;
+    let mut quorum = || QuorumSpec(Quorum::Count(stream.between(1, u64::from(n)) as u8));
+    ClusterSpec {
+        r: quorum(),
+        w: quorum(),
+        n,
+        partitions: 1 << stream.between(3, 7),
+        replica_timeout: Span::from_ms(stream.between(20, 200)),
+        suspect_after: stream.between(1, 4) as u32,
+        spares: pick(stream, &[0, 0, 1, 2, 3]),
+        swim_interval: Span::from_ms(stream.between(200, 2_000)),
+        gossip_interval: Span::from_ms(stream.between(100, 1_000)),
+        reap_after: Span::from_ms(stream.between(1_200, 2_500)),
+        hint_bytes_max: pick(stream, &[1, 1_000, 1 << 30, 1 << 30]),
+        past_entries_max: pick(stream, &[1, 3, 10, 50]),
+        hint_interval: Span::from_ms(stream.between(50, 1_000)),
+        anti_entropy_interval: Span::from_ms(stream.between(10, 200)),
+        ..ClusterSpec::of(nodes)
+    }
+}
+
+/// Returns the time in which the cluster must converge: enough for hint delivery, and for two exchanges between all
+/// homes of all partitions. What a home gets in the first round can be new to the next home. An exchange takes several
+/// round trips, which can last longer than the interval between two exchanges.
+pub(super) fn settle(cluster: &ClusterSpec) -> Span {
+    let pairs = u64::from(cluster.partitions) * u64::from(cluster.n.saturating_sub(1));
+    let exchange = cluster.anti_entropy_interval.ns().max(100_000_000);
+    Span::from_ns(60_000_000_000 + 2 * pairs * exchange)
+}
+
+pub(super) fn draw_background_throttling(stream: &mut Stream, cluster: &mut ClusterSpec) {
+    let target_ms = pick(stream, &[0, 5, 50, 50]);
+    cluster.background_latency_target = TargetSpec((target_ms > 0).then(|| Span::from_ms(target_ms)));
+    cluster.background_window = Span::from_ms(stream.between(1_000, 10_000));
+    cluster.background_rate_min = pick(stream, &[20, 100, 1_000]);
+}
+
+/// Sometimes lets nodes reap tombstones so early that messages with older versions can still be under way.
+pub(super) fn draw_early_reaping(stream: &mut Stream, cluster: &mut ClusterSpec) {
+    let soon = Span::from_ms(stream.between(20, 300));
+    cluster.reap_after = if stream.below(2) == 0 { soon } else { cluster.reap_after };
+}
+
+/// Sometimes switches off one or two repair mechanisms, because a working one can hide the failure of another one.
+pub(super) fn draw_repair_mechanisms(stream: &mut Stream, cluster: &mut ClusterSpec) {
+    match stream.below(24) {
+        0 | 1 => (cluster.anti_entropy, cluster.read_repair) = (false, false),
+        2 => cluster.anti_entropy = false,
+        3 => (cluster.anti_entropy, cluster.hints) = (false, false),
+        4 => cluster.hints = false,
+        5 => cluster.read_repair = false,
+        6 => cluster.reap_after = Span::default(),
+        _ => {}
+    }
+}
+
+/// In one seed of ten, nodes refuse writes that would let a key grow beyond a few hundred bytes. The store of data types then
+/// has little more room than the merged states of all coordinators need. Plain values have no limit of their own.
+pub(super) fn draw_size_limits(stream: &mut Stream, scenario: &mut Scenario) {
+    /// Pasts, clocks and the ids of requests do not count towards the limits of the nodes.
+    const UNCOUNTED_BYTES: u32 = 16 << 10;
+    let (bytes_max, cluster) = (pick(stream, &[150_u32, 600, 1_500]), &mut scenario.cluster);
+    if stream.below(10) != 0 {
+        return;
+    }
+    if let KindSpec::DataTypes { .. } = scenario.workload.kind {
+        cluster.data_type_bytes_max = Some(bytes_max.into());
+        scenario.disk.record_bytes_max = (cluster.nodes + cluster.spares + 1) * bytes_max + UNCOUNTED_BYTES;
+    } else {
+        cluster.siblings_bytes_max = Some(bytes_max.into());
+    }
+}
+
+pub(super) fn draw_background_pauses(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.cluster.background_pause_factor = pick(stream, &[0, 0, 3]);
+}
+
+pub(super) fn draw_old_ring(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.cluster.old_ring = stream.below(4) == 0;
+}
+
+/// The values are too small for digests, unless a scenario demands digests of small values.
+pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) {
+    let usual = scenario.cluster.digest_reply_bytes_min;
+    scenario.cluster.digest_reply_bytes_min = pick(stream, &[usual, usual, usual, usual, 0, 50]);
+}

@@ -1,0 +1,85 @@
+//! Draws the nemesis: how often it injects each kind of fault.
+
+use super::{pick, tenths};
+use crate::scenario::{NemesisSpec, Scenario, Span};
+use crate::simulator::streams::Stream;
+
+/// A weight of the nemesis, and the values that it gets with equal probability.
+pub(super) struct Weight(fn(&mut NemesisSpec) -> &mut u32, &'static [u32]);
+
+// These faults stop processes.
+pub(super) const KILL: Weight = Weight(|nemesis| &mut nemesis.kill, &[0, 0, 1, 3]);
+pub(super) const RESTART: Weight = Weight(|nemesis| &mut nemesis.restart, &[0, 1, 3]);
+pub(super) const PAUSE: Weight = Weight(|nemesis| &mut nemesis.pause, &[0, 0, 1, 2]);
+pub(super) const SUSPEND: Weight = Weight(|nemesis| &mut nemesis.suspend, &[0, 0, 1, 2]);
+pub(super) const CRASH_LOOP: Weight = Weight(|nemesis| &mut nemesis.crash_loop, &[0, 0, 1]);
+pub(super) const ROLLING_RESTART: Weight = Weight(|nemesis| &mut nemesis.rolling_restart, &[0, 0, 0, 1]);
+pub(super) const POWER_CUT: Weight = Weight(|nemesis| &mut nemesis.power_cut, &[0, 0, 0, 1, 2]);
+
+// These faults disturb links.
+pub(super) const FLAPPING: Weight = Weight(|nemesis| &mut nemesis.flapping, &[0, 0, 1]);
+pub(super) const LATE_LINK: Weight = Weight(|nemesis| &mut nemesis.late_link, &[0, 1, 3]);
+
+// These faults let disks fail.
+pub(super) const READ_ERRORS: Weight = Weight(|nemesis| &mut nemesis.read_errors, &[0, 0, 1, 2]);
+pub(super) const WRITE_ERRORS: Weight = Weight(|nemesis| &mut nemesis.write_errors, &[0, 0, 1, 2]);
+pub(super) const SYNC_ERRORS: Weight = Weight(|nemesis| &mut nemesis.sync_errors, &[0, 0, 1, 2]);
+pub(super) const LYING_SYNC: Weight = Weight(|nemesis| &mut nemesis.lying_sync, &[0, 0, 1, 2]);
+pub(super) const DISK_FULL: Weight = Weight(|nemesis| &mut nemesis.disk_full, &[0, 0, 1]);
+pub(super) const DISK_STALL: Weight = Weight(|nemesis| &mut nemesis.disk_stall, &[0, 0, 1, 3]);
+pub(super) const CORRUPT_RECORD: Weight = Weight(|nemesis| &mut nemesis.corrupt_record, &[0, 0, 1, 2]);
+pub(super) const DAMAGE_DISK: Weight = Weight(|nemesis| &mut nemesis.damage_disk, &[0, 0, 1, 3]);
+
+// These faults bring old copies back.
+pub(super) const RESTORE_DISK: Weight = Weight(|nemesis| &mut nemesis.restore_disk, &[0, 0, 1, 2]);
+pub(super) const START_COPY: Weight = Weight(|nemesis| &mut nemesis.start_copy, &[0, 0, 1, 3]);
+pub(super) const COPY_BESIDE: Weight = Weight(|nemesis| &mut nemesis.copy_beside, &[0, 0, 1, 2]);
+pub(super) const RESTORE_CLUSTER: Weight = Weight(|nemesis| &mut nemesis.restore_cluster, &[0, 0, 0, 0, 1]);
+
+// These faults act on the protocol.
+pub(super) const SET_PROPS: Weight = Weight(|nemesis| &mut nemesis.set_props, &[0, 0, 1, 2]);
+pub(super) const AFTER: Weight = Weight(|nemesis| &mut nemesis.after, &[0, 0, 3, 12]);
+
+pub(super) fn draw_weights(stream: &mut Stream, scenario: &mut Scenario, weights: &[Weight]) {
+    let nemesis = scenario.nemesis.get_or_insert_default();
+    for Weight(field, values) in weights {
+        *field(nemesis) = pick(stream, values);
+    }
+}
+
+/// Draws the pace of the nemesis, and the weights that all have the same distribution.
+pub(super) fn draw(stream: &mut Stream) -> NemesisSpec {
+    let mut weight = || if stream.below(2) == 0 { 0 } else { 1 + stream.below(3) as u32 };
+    NemesisSpec {
+        crash: 1 + weight(),
+        partition: weight(),
+        one_way: weight(),
+        wipe_disk: weight(),
+        wipe_key: weight(),
+        partial_partition: weight(),
+        drop_acks: weight(),
+        slow_node: weight(),
+        clock_jump: weight(),
+        join: weight(),
+        leave: weight(),
+        replace: weight(),
+        every: Span::from_ms(stream.between(200, 3_000)),
+        lasts: Span::from_ms(stream.between(100, 4_000)),
+        ..NemesisSpec::default()
+    }
+}
+
+/// A rollback needs a copy, so the two kinds come together.
+pub(super) fn draw_rollbacks(stream: &mut Stream, scenario: &mut Scenario) {
+    let nemesis = scenario.nemesis.get_or_insert_default();
+    nemesis.copy_stopped = pick(stream, &[0, 0, 0, 0, 2]);
+    nemesis.roll_back = 2 * nemesis.copy_stopped;
+}
+
+pub(super) fn draw_follow_ups(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.nemesis.get_or_insert_default().follow_up = tenths(pick(stream, &[0, 0, 3, 7]));
+}
+
+pub(super) fn draw_losses_after_healing(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.nemesis.get_or_insert_default().losses_after_healing = stream.below(2) == 0;
+}

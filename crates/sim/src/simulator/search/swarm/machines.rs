@@ -1,0 +1,37 @@
+//! Draws disks and clocks as they are without faults.
+
+use super::pick;
+use crate::scenario::{ClockSpec, DiskSpec, Latency, Scenario, Span};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw_disk(stream: &mut Stream) -> DiskSpec {
+    DiskSpec {
+        sync: Latency::LogNormal { median: Span::from_us(stream.between(100, 20_000)), sigma: 0.7 },
+        ..DiskSpec::default()
+    }
+}
+
+/// Sometimes makes batches of the journal span several pages, and pages of scans and listings end early.
+pub(super) fn draw_store(stream: &mut Stream, disk: &mut DiskSpec) {
+    let update_bytes = pick(stream, &[1_500, 5_000]);
+    if stream.below(10) == 0 {
+        disk.update_bytes = update_bytes;
+    }
+    disk.page_bytes_max = pick(stream, &[disk.page_bytes_max, disk.page_bytes_max, 1, 100]);
+    disk.scanned_entries_max = pick(stream, &[disk.scanned_entries_max, 2, 7, 30]);
+}
+
+pub(super) fn draw_clock(stream: &mut Stream) -> ClockSpec {
+    ClockSpec {
+        offset_max: Span::from_ms(pick(stream, &[0, 10, 10_000])),
+        drift_max_ppm: pick(stream, &[0, 200, 100_000]),
+        tick: Span::default(),
+    }
+}
+
+/// Sometimes sets a coarse clock, and sometimes last-write-wins. All replicas must then lose the same writes.
+pub(super) fn draw_clock_use(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.clock.tick = Span::from_ms(pick(stream, &[0, 0, 16, 1_000]));
+    scenario.cluster.last_write_wins = stream.below(8) == 0;
+    scenario.expect.lost_writes_max = scenario.cluster.last_write_wins.then_some(u64::from(u32::MAX));
+}

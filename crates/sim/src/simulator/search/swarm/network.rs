@@ -1,0 +1,25 @@
+//! Draws the links between the nodes as they are without faults.
+
+use super::pick;
+use crate::scenario::{Latency, NetworkSpec, Probability, Scenario, Span};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream) -> NetworkSpec {
+    let median = Span::from_us(pick(stream, &[100, 1_000, 10_000]));
+    let loss = pick(stream, &[0, 0, 1, 20]) as f64 / 1_000.0;
+    let duplication = pick(stream, &[0, 0, 1, 20]) as f64 / 1_000.0;
+    let reordering = pick(stream, &[0, 0, 10, 100]) as f64 / 1_000.0;
+    let late_by = Span::from_ms(pick(stream, &[5, 50, 500]));
+    NetworkSpec {
+        reordering: Probability::new(reordering).unwrap_or_default(),
+        reordering_delay: Latency::Exponential { min: Span::default(), mean: late_by },
+        latency: Latency::LogNormal { median, sigma: pick(stream, &[1, 5, 12]) as f64 / 10.0 },
+        loss: Probability::new(loss).unwrap_or_default(),
+        duplication: Probability::new(duplication).unwrap_or_default(),
+        ..NetworkSpec::default()
+    }
+}
+
+pub(super) fn draw_bandwidth(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.network.bandwidth_kib = pick(stream, &[0, 0, 100, 10_000]);
+}

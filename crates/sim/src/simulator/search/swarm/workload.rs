@@ -1,0 +1,114 @@
+//! Draws the clients, their keys and their requests.
+
+use super::{DATA_TYPES, pick, tenths};
+use crate::scenario::latency::Share;
+use crate::scenario::{
+    ArrivalSpec, Fault, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix,
+    Scenario, Span, TypeSpec, WorkloadSpec,
+};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw(stream: &mut Stream) -> WorkloadSpec {
+    let (clients, keys) = (stream.between(1, 8) as u32, stream.between(1, 8) as u32);
+    let think = Latency::Exponential { min: Span::default(), mean: Span::from_ms(stream.between(5, 200)) };
+    let remove = tenths(pick(stream, &[0, 2, 4]));
+    let delete = tenths(pick(stream, &[0, 0, 1, 3]));
+    let blind = tenths(pick(stream, &[0, 1, 5]));
+    WorkloadSpec {
+        kind: KindSpec::Cart { remove, blind },
+        clients,
+        keys,
+        arrivals: ArrivalSpec::Closed { think },
+        delete,
+        strict: tenths(pick(stream, &[0, 0, 3])),
+        primary: tenths(pick(stream, &[0, 0, 3])),
+        buckets: 1,
+        retries: stream.below(3) as u32,
+        popularity: None,
+        requests: RequestMix::default(),
+        crash: Probability::default(),
+        restart_after: Latency::Exponential { min: Span::default(), mean: Span::from_ms(500) },
+    }
+}
+
+/// Draws the rest of the workload: its kind, the popularity of keys, arrivals, and crashes of clients.
+pub(super) fn draw_variant(stream: &mut Stream, workload: &mut WorkloadSpec) {
+    let read = tenths(stream.below(8));
+    let mix = [Mix::A, Mix::B, Mix::C, Mix::D, Mix::E, Mix::F][stream.index(6)];
+    let scan_max = stream.between(1, 10) as u32;
+    match stream.below(8) {
+        0..4 => {}
+        4 => workload.kind = KindSpec::Registers { read },
+        5 => workload.kind = KindSpec::Counters { read },
+        _ => workload.kind = KindSpec::Ycsb { mix, scan_max },
+    }
+    let theta = pick(stream, &[50, 99, 99, 150]) as f64 / 100.0;
+    let hotspot = PopularitySpec::Hotspot { keys: tenths(2), operations: tenths(8) };
+    workload.popularity = match stream.below(8) {
+        0 => Some(PopularitySpec::Uniform),
+        1 => Some(PopularitySpec::Zipfian { theta }),
+        2 => Some(PopularitySpec::Latest { theta }),
+        3 => Some(hotspot),
+        _ => None,
+    };
+    let rate = stream.between(5, 200) as f64;
+    if stream.below(4) == 0 {
+        workload.arrivals = ArrivalSpec::Open { rate };
+    }
+    workload.crash = Probability::new(pick(stream, &[0, 0, 0, 1, 5]) as f64 / 100.0).unwrap_or_default();
+    let away_ms = pick(stream, &[5, 100, 1_000, 4_000]);
+    workload.restart_after = Latency::Exponential { min: Span::default(), mean: Span::from_ms(away_ms) };
+}
+
+/// With many keys, some are used so rarely that nodes reap their tombstones during the run.
+pub(super) fn draw_more_keys(stream: &mut Stream, scenario: &mut Scenario) {
+    let keys = scenario.workload.keys;
+    scenario.workload.keys = pick(stream, &[keys, keys, 40, 150]);
+}
+
+/// The workload consists of a data type if one is `wanted`, and otherwise in one seed of eight.
+pub(super) fn draw_data_type(stream: &mut Stream, scenario: &mut Scenario, wanted: Option<TypeSpec>) {
+    let drawn = Some(pick(stream, &DATA_TYPES)).filter(|_| stream.below(8) == 0);
+    let Some(of) = wanted.or(drawn) else { return };
+    scenario.cluster.last_write_wins = false;
+    scenario.expect.lost_writes_max = None;
+    // The keys of data types are in buckets of other types, which these faults do not change.
+    scenario.fault.retain(|fault| !matches!(fault, Fault::SetBucketProps { .. }));
+    scenario.workload = WorkloadSpec {
+        kind: KindSpec::DataTypes { of, read: tenths(1), remove: tenths(2) },
+        delete: Probability::default(),
+        requests: RequestMix { blind_delete: Probability::default(), ..scenario.workload.requests.clone() },
+        retries: scenario.workload.retries + 1,
+        ..scenario.workload.clone()
+    };
+    scenario.nemesis.get_or_insert_default().set_props = 0;
+}
+
+/// Draws timeouts of their own, ids that collide, wrong or missing contexts, and listings at the end.
+pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario) {
+    let between = |weight, min, max| Share {
+        weight,
+        latency: Latency::Uniform { min: Span::from_ms(min), max: Span::from_ms(max) },
+    };
+    // The long timeouts outlast the faults, and all timers of the background work.
+    let of =
+        vec![between(1, 1, 300), between(6, 300, 3_000), between(pick(stream, &[1, 20]), 3_000, 900_000)];
+    let has_plain_values = !matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
+    scenario.workload.requests = RequestMix {
+        timeout: (stream.below(4) == 0).then_some(Latency::Mixture { of }),
+        reuse_id: tenths(pick(stream, &[0, 0, 0, 1, 7])),
+        stale_context: tenths(pick(stream, &[0, 0, 0, 1, 3])),
+        foreign_context: tenths(pick(stream, &[0, 0, 0, 0, 1])),
+        blind_delete: tenths(pick(stream, &[0, 0, 0, 1]) * u64::from(has_plain_values)),
+        listed: Vec::new(),
+    };
+    // With this interval, clients list only at the end, where a judge compares the listings with gets.
+    if stream.below(2) == 0 {
+        scenario.listing.get_or_insert(ListingSpec { every: scenario.duration });
+    }
+}
+
+/// A run of the swarm is short, so it forgets old writes only if it judges them often.
+pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
+    scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
+}
