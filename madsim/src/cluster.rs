@@ -153,7 +153,7 @@ impl Cluster {
         }
     }
 
-    pub fn mend(&mut self, kind: &Kind) {
+    pub fn heal(&mut self, kind: &Kind) {
         self.trace.tell(format_args!("no more: {kind}"));
         let (net, machine) = (NetSim::current(), |node: &usize| self.hosts[*node].machine);
         match kind {

@@ -81,7 +81,7 @@ impl DegradationCounters {
 
 fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
     for NodeReport { report, partitions } in reports {
-        let owed: u64 = partitions.iter().map(|partition| partition.owed).sum();
+        let hinted: u64 = partitions.iter().map(|partition| partition.owed).sum();
         let node = &report.about.node;
         let wrong = match () {
             () if !report.serves => "does not serve".to_owned(),
@@ -91,7 +91,7 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
             () if !report.hints.is_empty() => format!("keeps hints: {:?}", report.hints),
             () if !report.hints_idle => "has hints to deliver".to_owned(),
             () if report.handoff_open > 0 => format!("has {} partitions to hand over", report.handoff_open),
-            () if owed > 0 => format!("has hints: {owed} records on its disk are owed to others"),
+            () if hinted > 0 => format!("has hints: {hinted} records on its disk are owed to others"),
             () => continue,
         };
         return Err(format!("{node} {wrong}"));

@@ -116,7 +116,7 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     for (at, strikes, kind) in agenda {
         tokio::time::sleep(at - now).await;
         now = at;
-        if strikes { cluster.strike(&kind) } else { cluster.mend(&kind) }
+        if strikes { cluster.strike(&kind) } else { cluster.heal(&kind) }
     }
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
 }

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cartwheel_core::membership::Props;
+use cartwheel_core::bucket::Props;
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::report::{Judgement, Ruling};
 use cartwheel_sim::{BUILD, Scenario, application};

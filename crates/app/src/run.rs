@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::coverage::Indexer;
-use cartwheel_core::membership::{PlanError, Props, TypeError};
+use cartwheel_core::bucket::{Props, TypeError};
+use cartwheel_core::listing::Indexer;
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::trace::Recording;

@@ -4,13 +4,12 @@ mod accesses;
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::coverage::{CoverageError, Entry, Query};
 use cartwheel_core::datatype::MergedValue;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::listing::{Entry, ListingError, Query};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientOp, Key, Quorum};
 use cartwheel_riak::content::Content;
-use cartwheel_riak::serve::shown_to_client;
 use cartwheel_sim::Scenario;
 use cartwheel_sim::application::{AttemptFailure, Ticket, operation_in_words};
 use cartwheel_sim::cause::Cause;
@@ -137,7 +136,7 @@ impl Story {
         });
     }
 
-    pub fn end_listing(&mut self, ticket: Ticket, result: &Result<Vec<Entry>, CoverageError>) {
+    pub fn end_listing(&mut self, ticket: Ticket, result: &Result<Vec<Entry>, ListingError>) {
         self.end_request(ticket, || match result {
             Ok(entries) if entries.is_empty() => "nothing".into(),
             Ok(entries) => {
@@ -228,7 +227,7 @@ fn answer_in_words(answer: &Answer) -> String {
     if let Some(value) = MergedValue::of_any(&answer.siblings) {
         return data_type_in_words(&value);
     }
-    let shown = shown_to_client(answer.clone(), RequestId(0));
+    let shown = answer.clone().shown_to_client(RequestId(0));
     let values: Vec<String> =
         shown.siblings.versions().iter().map(|version| value_in_words(&version.value)).collect();
     match values.len() {

@@ -115,7 +115,7 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                     Err(error) => return stopped_with_error(&node, &error.to_string()),
                 }
             }
-            Err(StartError::Damaged) => match salvage(&settings).await {
+            Err(StartError::Damaged) => match rebuild(&settings).await {
                 Ok(what) => {
                     tracing::error!(
                         node,
@@ -146,12 +146,12 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
 }
 
 /// Copies the readable part of damaged data. Meanwhile, the node tells clients why it cannot serve them.
-async fn salvage(settings: &Settings) -> Result<String, StartError> {
+async fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let stopped_node = settings.clone();
-    let salvage = tokio::task::spawn_blocking(move || cartwheel_node::salvage(&stopped_node));
+    let rebuild = tokio::task::spawn_blocking(move || cartwheel_node::rebuild(&stopped_node));
     let why = "the data is damaged, and the node copies what can be read";
-    let salvaged = degraded::serve_unavailable(settings, why, salvage).await;
-    salvaged.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+    let rebuilt = degraded::serve_unavailable(settings, why, rebuild).await;
+    rebuilt.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 fn stopped_with_error(node: &str, error: &str) -> ExitCode {

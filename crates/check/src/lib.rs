@@ -20,6 +20,7 @@
 
 mod convergence;
 mod durability;
+mod former_names;
 mod history;
 mod judgement;
 mod judges;
@@ -30,6 +31,8 @@ mod verdict;
 
 pub use convergence::diverged;
 pub use durability::lost;
+#[doc(hidden)]
+pub use former_names::*;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
 pub use judgement::{Exemption, Guarantee, Judgement, Ruling};
 pub use judges::judge_guarantees;
@@ -39,25 +42,3 @@ pub use observations::{
 };
 pub use supersession::{SupersededVersion, false_siblings, refused_but_done, resurrected};
 pub use verdict::{DivergedKey, Explanations, LostWrite, Verdict, check_history};
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `LostWrite`")]
-pub type Lost = LostWrite;
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `SupersededVersion`")]
-pub type Superseded = SupersededVersion;
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `DivergedKey`")]
-pub type Diverged = DivergedKey;
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `Explanations`")]
-pub type Insight<'a> = Explanations<'a>;
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `check_history`")]
-pub fn judge(history: &History, copies: &Copies, insight: &Explanations) -> Verdict {
-    check_history(history, copies, insight)
-}

@@ -71,6 +71,7 @@ mod content;
 mod datatype;
 mod delete;
 mod error;
+mod former_names;
 mod get;
 mod listing;
 mod node;
@@ -98,6 +99,8 @@ pub use datatype::{
 };
 pub use delete::Delete;
 pub use error::{Error, Fate, UnmetCondition};
+#[doc(hidden)]
+pub use former_names::*;
 pub use get::Get;
 pub use listing::Listing;
 pub use object::{Context, Object};
@@ -107,11 +110,3 @@ pub use query::{Continuation, IndexEntry, Page, Query};
 pub use quorum::Quorum;
 pub use request_id::RequestId;
 pub use tls::Tls;
-
-/// The earlier name of [`UnmetCondition`].
-#[deprecated(note = "use `UnmetCondition`")]
-pub use error::UnmetCondition as Unmet;
-
-#[allow(missing_docs, reason = "the note names the replacement")]
-#[deprecated(note = "renamed to `PutResponse`")]
-pub type Written = PutResponse;

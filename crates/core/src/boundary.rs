@@ -5,12 +5,14 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
-use crate::coverage::{CoverageReply, CoverageRequest};
+use crate::bucket::{Bucket, Props};
 use crate::datatype::{Op, Refusal};
+#[doc(hidden)]
 pub use crate::former_names::{Invalid, Unfit};
 use crate::id::{CallId, NodeId, RequestId};
 use crate::key::Key;
-use crate::membership::{Bucket, Change, Contact, MemberStatus, MetadataValue, Plan, PlanError, Props};
+use crate::listing::{ListingReply, ListingRequest};
+use crate::membership::{Change, Contact, MemberStatus, MetadataValue, Plan, PlanError};
 use crate::message::Message;
 use crate::ring::{Partition, Phase, RingVersion};
 use crate::storage::{StorageCompletion, StorageRequest, Ticket};
@@ -30,7 +32,7 @@ pub enum Input {
     /// The time named by [`Node::next_timeout`](crate::Node::next_timeout) has come.
     Timeout,
     Admin(AdminRequest),
-    Coverage(CoverageRequest),
+    Coverage(ListingRequest),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -53,7 +55,7 @@ pub enum Output {
     /// write is lost by this: the other homes hold them, as after the loss of a disk.
     StartOver { seen: u64, number: u64 },
     /// The driver must send a part of a listing to a client, or the reason why there is none.
-    Coverage(CoverageReply),
+    Coverage(ListingReply),
 }
 
 /// The buffer for a node's outputs. The caller of [`Node::handle`](crate::Node::handle) owns and reuses it.

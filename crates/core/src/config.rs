@@ -7,10 +7,11 @@ use core::fmt;
 use core::time::Duration;
 
 use crate::boundary::Quorum;
+use crate::bucket::{EffectiveProps, HLL_PRECISION_DEFAULT};
 use crate::cx::first_mint;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, StoreId};
-use crate::membership::{Cluster, Contact, EffectiveProps, HLL_PRECISION_DEFAULT, Share};
+use crate::membership::{Cluster, Contact, Share};
 use crate::read_policy::ReadPolicy;
 use crate::replica::HintTotal;
 use crate::ring::Ring;

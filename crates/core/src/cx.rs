@@ -11,14 +11,13 @@ use rand_core::{Rng, SeedableRng};
 
 use crate::background::{Admission, Background, LastStep, ThrottleChange, surcharge};
 use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
+use crate::bucket::EffectiveProps;
 use crate::config::{Boot, Config};
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId, StoreId};
 use crate::key::Key;
-use crate::membership::{
-    Cluster, ClusterDigest, EffectiveProps, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks,
-};
+use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
 use crate::message::{Message, ReplicaMessage};
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};

@@ -37,6 +37,7 @@ use bytes::Bytes;
 
 use self::dots::DotStore;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
+#[doc(hidden)]
 pub use crate::former_names::{Deferred, Held, Recent, Removed};
 use crate::id::RequestId;
 use crate::version::{Dot, VersionVector};

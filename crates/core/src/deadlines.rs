@@ -23,9 +23,9 @@ pub(crate) enum Timer {
     Swim(SwimTimer),
     Rebuild,
     /// The time limit of a whole listing.
-    Coverage(CallId),
+    Listing(CallId),
     /// The timeout of one page that a listing has requested from a node.
-    CoveragePage(OpId),
+    ListingPage(OpId),
     /// The time that a node has to send its state to a get, before another node is asked.
     GetState(OpId),
     /// The time limit of a put that another node has offered under this ticket.

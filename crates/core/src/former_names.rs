@@ -7,22 +7,38 @@
 use alloc::vec::Vec;
 
 use crate::boundary::{Answer, Condition, UnmetCondition};
+use crate::bucket::{Bucket, EffectiveProps, UnknownProps};
 use crate::config::{Config, RepairMechanisms};
-use crate::coverage::EntryPage;
 use crate::datatype::{MergedValue, RecentRequest};
 use crate::id::NodeId;
 use crate::key::Key;
-use crate::membership::{Bucket, Cluster, EffectiveProps, IgnoredSwimMessages, LastBoot, UnknownProps};
+use crate::membership::{Cluster, IgnoredSwimMessages, LastBoot};
 use crate::node::Status;
-use crate::ring::{Partition, Ring};
+use crate::ring::{Claimant, Partition, Ring, claim_homes};
 use crate::storage::RecordSummary;
 use crate::version::{Policy, Siblings};
 
 #[deprecated(note = "renamed to `UnmetCondition`")]
 pub use crate::boundary::UnmetCondition as Unfit;
 
-#[deprecated(note = "renamed to `EntryPage`")]
-pub type Found = EntryPage;
+#[deprecated(note = "renamed to `listing`")]
+pub mod coverage {
+    pub use crate::listing::{
+        ENTRIES_PER_PAGE_MAX, Entry, EntryPage, EntryPage as Found, Indexer, LISTINGS_MAX, Listing,
+        ListingError as CoverageError, ListingMessage as CoverageMessage, ListingOp as CoverageOp,
+        ListingReply as CoverageReply, ListingRequest as CoverageRequest, OneValueBuckets, PAGE_BYTES_MAX,
+        Part, Query, Refusal, Scan, Span, TIMEOUT, index_entries,
+    };
+}
+
+pub mod membership {
+    #[deprecated(note = "moved to `bucket`")]
+    pub use crate::bucket::{
+        Bucket, BucketType, Datatype, EffectiveProps, HLL_PRECISION_DEFAULT, HLL_PRECISIONS,
+        OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_BYTES_OF_ALL_MAX, OTHERS_MAX, PROPS_BUCKETS_MAX,
+        PROPS_NAME_BYTES_MAX, Props, PropsError, TYPES_MAX, TypeError, UnknownProps,
+    };
+}
 
 #[deprecated(note = "renamed to `MergedValue`")]
 pub type Held = MergedValue;
@@ -69,6 +85,14 @@ pub use crate::datatype::RemovalTarget as Removed;
 #[deprecated(note = "renamed to `MetadataValue`")]
 pub use crate::membership::MetadataValue as Opaque;
 
+/// Returns an owner for each partition, which is the first of its homes. `before` contains the present owners.
+#[deprecated(note = "`claim_homes` returns all homes of each partition")]
+pub fn claim(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
+    let homes = claim_homes(before, claimants, partitions, n);
+    homes.chunks(homes.len() / partitions as usize).map(|homes| homes[0]).collect()
+}
+
+#[doc(hidden)]
 impl Condition {
     #[deprecated(note = "renamed to `unmet`")]
     pub fn unfit(&self, read: &Answer) -> Option<UnmetCondition> {
@@ -76,6 +100,7 @@ impl Condition {
     }
 }
 
+#[doc(hidden)]
 impl Config {
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self) -> EffectiveProps {
@@ -83,7 +108,13 @@ impl Config {
     }
 }
 
+#[doc(hidden)]
 impl Status<'_> {
+    #[deprecated(note = "renamed to `rebuilding`")]
+    pub fn mending(&self) -> usize {
+        self.rebuilding()
+    }
+
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, bucket: &Bucket) -> EffectiveProps {
         self.effective_props(bucket)
@@ -95,6 +126,7 @@ impl Status<'_> {
     }
 }
 
+#[doc(hidden)]
 impl Cluster {
     #[deprecated(note = "renamed to `effective_props`")]
     pub fn rules(&self, key: &Key, defaults: &EffectiveProps) -> EffectiveProps {
@@ -127,6 +159,7 @@ impl Cluster {
     }
 }
 
+#[doc(hidden)]
 impl LastBoot {
     #[deprecated(note = "renamed to `includes`")]
     pub fn is(&self, own: &Self) -> bool {
@@ -134,6 +167,7 @@ impl LastBoot {
     }
 }
 
+#[doc(hidden)]
 impl Siblings {
     #[deprecated(note = "renamed to `visible`")]
     pub fn shown(&self, policy: Policy) -> Self {

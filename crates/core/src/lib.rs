@@ -64,11 +64,12 @@ extern crate alloc;
 pub mod anti_entropy;
 mod background;
 pub mod boundary;
+pub mod bucket;
 pub mod canonical;
+mod client_view;
 #[warn(missing_docs)]
 mod config;
 mod coordinator;
-pub mod coverage;
 mod cx;
 pub mod datatype;
 mod deadlines;
@@ -76,6 +77,7 @@ pub mod flaw;
 mod former_names;
 pub mod id;
 mod key;
+pub mod listing;
 pub mod membership;
 pub mod message;
 #[warn(missing_docs)]
@@ -100,7 +102,8 @@ pub use boundary::{
 pub use config::{Boot, Config, ConfigError, RepairMechanisms};
 pub use coordinator::quorum::Needs;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
-pub use former_names::{Healing, Invalid, Unfit};
+#[doc(hidden)]
+pub use former_names::{Healing, Invalid, Unfit, coverage};
 pub use key::Key;
 pub use node::{Node, Status};
 pub use peer_requests::Purpose;

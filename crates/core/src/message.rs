@@ -3,9 +3,9 @@
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::boundary::{Answer, ClientError};
 use crate::coordinator::quorum::Needs;
-use crate::coverage::CoverageMessage;
 use crate::id::{NodeId, OpId, RequestId};
 use crate::key::Key;
+use crate::listing::ListingMessage;
 use crate::membership::{BootConflict, Cluster, ClusterDigest, StoreMark};
 use crate::replica::WriteContent;
 use crate::ring::Partition;
@@ -35,7 +35,7 @@ pub enum Message {
     /// Failure detection (SWIM). It has its own encoding, and takes at most 1,400 bytes.
     Swim(Bytes),
     /// Listings: requests for pages of entries, and the pages.
-    Coverage(CoverageMessage),
+    Coverage(ListingMessage),
 }
 
 /// A message between a coordinator and a replica. The replica copies the coordinator's `op` to its reply.

@@ -1,8 +1,8 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 
-mod coverage;
 mod dispatch;
 mod forwards;
+mod listings;
 mod old_copy;
 mod storage;
 
@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use crate::anti_entropy::Exchanges;
 use crate::background::BackgroundStatus;
 use crate::boundary::{ClientRequest, Input, Outbox};
+use crate::bucket::{Bucket, EffectiveProps};
 use crate::config::{Boot, Config};
 use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::cx::{Cx, Env};
@@ -18,10 +19,9 @@ use crate::deadlines::Timer;
 use crate::id::NodeId;
 use crate::key::Key;
 use crate::membership::{
-    BootId, Bucket, Cluster, ClusterDigest, EffectiveProps, FailureDetector, Gossip, IgnoredSwimMessages,
-    LastBoot, NotReadyReason,
+    BootId, Cluster, ClusterDigest, FailureDetector, Gossip, IgnoredSwimMessages, LastBoot, NotReadyReason,
 };
-use crate::replica::{Handoff, HintDelivery, HintTotal, Reaper, RecordRebuilder, Rescue, Sweeper};
+use crate::replica::{HintDelivery, HintTotal, OwnershipHandoff, Reaper, RecordRebuilder, Rescue, Sweeper};
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
 
@@ -48,7 +48,7 @@ struct Machines {
     offers: Offers,
     hints: HintDelivery,
     exchanges: Exchanges,
-    handoff: Handoff,
+    handoff: OwnershipHandoff,
     reaper: Reaper,
     sweeper: Sweeper,
     rebuilder: RecordRebuilder,
@@ -86,7 +86,7 @@ impl Node {
             offers: Offers::default(),
             hints: HintDelivery::default(),
             exchanges: Exchanges::default(),
-            handoff: Handoff::default(),
+            handoff: OwnershipHandoff::default(),
             reaper: Reaper::default(),
             sweeper: Sweeper::default(),
             rebuilder: RecordRebuilder::default(),
@@ -120,7 +120,7 @@ impl Node {
             Input::Peer { from, message } => self.machines.on_peer(cx, from, message),
             Input::Storage(completion) => self.machines.on_storage(cx, completion),
             Input::Timeout => self.machines.on_timeout(cx),
-            Input::Coverage(request) => self.machines.on_coverage(cx, request),
+            Input::Coverage(request) => self.machines.on_listing(cx, request),
         }
         if !cx.env.is_outdated {
             self.machines.follow_up(cx);
@@ -273,7 +273,7 @@ impl<'a> Status<'a> {
     }
 
     /// Returns the number of damaged records that this node is rebuilding from the states of the other homes.
-    pub fn mending(&self) -> usize {
+    pub fn rebuilding(&self) -> usize {
         self.node.machines.rebuilder.running()
     }
 

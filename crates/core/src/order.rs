@@ -13,7 +13,7 @@ pub(crate) fn compare_bytes(a: &[u8], b: &[u8]) -> Ordering {
 mod tests {
     use alloc::string::String;
 
-    use crate::coverage::Entry;
+    use crate::listing::Entry;
     use crate::membership::{Contact, Share};
 
     cartwheel_laws::laws! {

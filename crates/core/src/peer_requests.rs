@@ -26,7 +26,7 @@ pub enum Purpose {
     Put,
     ReadRepair,
     HintDelivery,
-    /// The node compares or fetches a partition, or mends a damaged record.
+    /// The node compares or fetches a partition, or rebuilds a damaged record.
     AntiEntropy,
     /// The node gives records to their homes.
     Handoff,

@@ -68,7 +68,7 @@ pub(crate) enum Waiter {
     /// No operation waits. An example is a read repair of this node's own copy.
     Ignored,
     /// A listing, coordinated by this node or by a peer, scans this node's records.
-    Coverage(LocalScan),
+    Listing(LocalScan),
     /// The sweeper reads a page of records with expired values.
     ExpiryScan,
     /// The sweeper replaces the expired values of a record.

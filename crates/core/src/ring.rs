@@ -17,7 +17,8 @@ use alloc::vec::Vec;
 use core::fmt;
 
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
-pub use claim::claim;
+#[doc(hidden)]
+pub use crate::former_names::claim;
 pub(crate) use claim::claim_with;
 pub use claim::{Claimant, claim_homes};
 pub use moves::{Move, Moves, Shares};

@@ -15,11 +15,12 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
-use crate::coverage::{EntryPage, Scan};
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
+#[doc(hidden)]
 pub use crate::former_names::Name;
 use crate::id::NodeId;
 use crate::key::Key;
+use crate::listing::{EntryPage, Scan};
 use crate::membership::Cluster;
 use crate::replica::{Change, Update, UpdateError};
 use crate::ring::Partition;

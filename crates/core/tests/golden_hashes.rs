@@ -9,11 +9,11 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use cartwheel_core::anti_entropy::{MerkleTree, TreeNode};
+use cartwheel_core::bucket::{Bucket, Datatype, Props, UnknownProps};
 use cartwheel_core::canonical::CanonicalBytes;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
 use cartwheel_core::membership::{
-    Bucket, Change, Cluster, Contact, Datatype, Departure, LastBoot, MemberStatus, MetadataValue, Plan,
-    Props, Register, Share, UnknownProps,
+    Change, Cluster, Contact, Departure, LastBoot, MemberStatus, MetadataValue, Plan, Register, Share,
 };
 use cartwheel_core::ring::{Partition, Ring, RingEpoch};
 use cartwheel_core::time::WallTime;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::Props;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{self, Unavailable, shown_to_client};
+use cartwheel_riak::serve::{self, Unavailable};
 use cartwheel_store::Inspector;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
@@ -179,7 +179,7 @@ impl serve::Node for ClientApi {
                 Err(ClientError::Overloaded { limit })
             }
         };
-        let result = result.map(|answer| shown_to_client(answer, request));
+        let result = result.map(|answer| answer.shown_to_client(request));
         running.finish(&result);
         result
     }

@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use cartwheel_core::Key;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::replica::Record;
 use cartwheel_core::version::{Siblings, Value};
 use cartwheel_riak::content::Content;

@@ -6,8 +6,8 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Config;
+use cartwheel_core::bucket::{Datatype, EffectiveProps};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Datatype, EffectiveProps};
 use cartwheel_core::ring::Ring;
 use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};

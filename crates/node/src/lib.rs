@@ -92,6 +92,6 @@ pub use security::{
     hash_password,
 };
 pub use slow_requests::{SlowReport, SlowRequest, WaitReport};
-pub use start::{RunError, RunningNode, StartError, check_files, salvage, set_aside, start};
+pub use start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
 pub use tls::{ByteStream, CallerTls, CertificateReport, Stream};
 pub use types::{TypeReport, TypeRequest};

@@ -1,15 +1,15 @@
 //! Defines the parts of a listing, for the code that renders them. Each part is requested only when it is needed.
 //! Dropping the value cancels the listing.
 
-use cartwheel_core::coverage::{CoverageError, Entry, Listing, Part};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
 use cartwheel_riak::TermFilter;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::client_api::ClientApi;
 use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
-use crate::server::{ListingRequest, NodeRequest};
+use crate::server::{ListingCall, NodeRequest};
 
 /// The maximum size of a response that is sent as a whole.
 pub(crate) const WHOLE_BYTES_MAX: usize = 64 << 20;
@@ -18,7 +18,7 @@ pub(crate) struct ListingParts {
     /// The listing ends when its user loses the permission.
     pub reauthorization: Reauthorization,
     node_requests: mpsc::Sender<NodeRequest>,
-    part_receiver: mpsc::Receiver<Result<Part, CoverageError>>,
+    part_receiver: mpsc::Receiver<Result<Part, ListingError>>,
     call: CallId,
     metrics: ListingMetrics,
     filter: Option<TermFilter>,
@@ -36,7 +36,7 @@ impl ListingParts {
         reauthorization: Reauthorization,
         mut listing: Listing,
         filter: Option<TermFilter>,
-    ) -> Result<Self, CoverageError> {
+    ) -> Result<Self, ListingError> {
         let metrics = api.metrics.listing();
         let entries_left = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         if filter.is_some() {
@@ -46,9 +46,9 @@ impl ListingParts {
         let node_requests = api.node_requests.clone();
         let (sender, part_receiver) = mpsc::channel(1);
         let (id_sender, id_receiver) = oneshot::channel();
-        let request = ListingRequest::Begin(Box::new(listing), id_sender, sender);
-        node_requests.send(NodeRequest::List(request)).await.map_err(|_| CoverageError::NotAMember)?;
-        let call = id_receiver.await.map_err(|_| CoverageError::NotAMember)?;
+        let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
+        node_requests.send(NodeRequest::List(request)).await.map_err(|_| ListingError::NotAMember)?;
+        let call = id_receiver.await.map_err(|_| ListingError::NotAMember)?;
         let (is_taken, has_ended) = (false, false);
         Ok(Self {
             reauthorization,
@@ -65,16 +65,16 @@ impl ListingParts {
 
     /// Returns the next part, which may be empty, or `None` after the last part or an error. It fails if the user no
     /// longer has the permission.
-    pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, CoverageError>>, Denial> {
+    pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, ListingError>>, Denial> {
         if self.has_ended || self.entries_left == 0 {
             return Ok(None);
         }
         if std::mem::take(&mut self.is_taken) {
-            let next = NodeRequest::List(ListingRequest::Next(self.call));
+            let next = NodeRequest::List(ListingCall::Next(self.call));
             // If this fails, the node is stopping, and the channel of the parts is closed.
             _ = self.node_requests.send(next).await;
         }
-        let part = self.part_receiver.recv().await.unwrap_or(Err(CoverageError::NotAMember));
+        let part = self.part_receiver.recv().await.unwrap_or(Err(ListingError::NotAMember));
         self.reauthorization.check()?;
         self.has_ended = part.as_ref().map_or(true, |part| part.is_last);
         self.is_taken = !self.has_ended;
@@ -100,7 +100,7 @@ impl ListingParts {
     /// Returns all entries, for a response that is sent as a whole. `failed` and `too_long` create the errors.
     pub async fn collect<E: From<Denial>>(
         &mut self,
-        failed: impl Fn(CoverageError) -> E,
+        failed: impl Fn(ListingError) -> E,
         too_long: impl FnOnce() -> E,
     ) -> Result<Vec<Entry>, E> {
         let (mut all, mut bytes) = (Vec::new(), 0);
@@ -120,7 +120,7 @@ impl Drop for ListingParts {
     fn drop(&mut self) {
         if !self.has_ended {
             // If the channel is full, the core ends the listing after its timeout.
-            _ = self.node_requests.try_send(NodeRequest::List(ListingRequest::Cancel(self.call)));
+            _ = self.node_requests.try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
         }
     }
 }

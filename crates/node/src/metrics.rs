@@ -9,7 +9,7 @@ mod riak;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
-use cartwheel_core::coverage::CoverageError;
+use cartwheel_core::listing::ListingError;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, QuorumKind};
 use http::HeaderValue;
@@ -285,15 +285,15 @@ pub(crate) struct ListingMetrics {
 
 impl ListingMetrics {
     /// Call this after the last part or an error.
-    pub fn finish(&self, error: Option<&CoverageError>) {
+    pub fn finish(&self, error: Option<&ListingError>) {
         let labels = [("operation", Operation::List.name())];
         let outcome = match error {
             None => "ok",
-            Some(CoverageError::Timeout) => "timeout",
-            Some(CoverageError::Uncovered { .. }) => "uncovered",
-            Some(CoverageError::Overloaded { .. }) => "overloaded",
-            Some(CoverageError::NotAMember) => "not_a_member",
-            Some(CoverageError::NoType) => "invalid",
+            Some(ListingError::Timeout) => "timeout",
+            Some(ListingError::Uncovered { .. }) => "uncovered",
+            Some(ListingError::Overloaded { .. }) => "overloaded",
+            Some(ListingError::NotAMember) => "not_a_member",
+            Some(ListingError::NoType) => "invalid",
         };
         self.requests.get_or_create(&[labels[0], ("outcome", outcome)]).inc();
         if error.is_none() {

@@ -13,8 +13,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::membership::{Bucket, Metadata, NotReadyReason};
+use cartwheel_core::membership::{Metadata, NotReadyReason};
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
@@ -48,7 +49,7 @@ use crate::stop::StopSignal;
 use crate::types::TypeReport;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
-pub(crate) use listings::{ListingRequest, PartSender};
+pub(crate) use listings::{ListingCall, PartSender};
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
 const BATCH_MAX: usize = 256;
@@ -92,7 +93,7 @@ pub(crate) enum NodeRequest {
     Metadata(oneshot::Sender<Metadata>),
     Types(oneshot::Sender<Vec<TypeReport>>),
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
-    List(ListingRequest),
+    List(ListingCall),
 }
 
 pub(crate) struct Inputs {

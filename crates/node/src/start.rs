@@ -12,7 +12,7 @@ use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{Boot, Node, Outbox};
 use cartwheel_riak::index;
 use cartwheel_store::{
-    Identity, Indexing, OpenError, OpenedStore, SalvageReport, ScrubSettings, Store, StoreHandle,
+    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
 };
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -57,7 +57,7 @@ pub enum StartError {
     Listen { key: &'static str, address: SocketAddr, source: io::Error },
     #[error("data: {0}")]
     Store(OpenError),
-    /// [`salvage`] recovers what can be read.
+    /// [`rebuild`] recovers what can be read.
     #[error("data: blocks of the engine fail their checksums")]
     Damaged,
     #[error(
@@ -291,10 +291,10 @@ async fn listen_if_set(
 /// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
 /// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
 /// is unchanged.
-pub fn salvage(settings: &Settings) -> Result<String, StartError> {
+pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
     let settings = &settings.clone().of_data();
     let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
-    let SalvageReport { records, gaps, kept_as } = Store::salvage(&settings.file.data, &identity)?;
+    let RebuildReport { records, gaps, kept_as } = Store::rebuild(&settings.file.data, &identity)?;
     let kept_as = kept_as.display();
     Ok(format!("{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"))
 }

@@ -6,8 +6,8 @@ mod operation_json;
 use std::sync::Arc;
 
 use cartwheel_core::Answer;
+use cartwheel_core::bucket::Datatype;
 use cartwheel_core::datatype::{DataType, Field, FieldKind, Kind, MergedValue, Refusal};
-use cartwheel_core::membership::Datatype;
 
 use crate::content::Content;
 

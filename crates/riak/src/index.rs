@@ -14,8 +14,8 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{CoverageError, Entry, Query, Span};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, ListingError, Query, Span};
 use cartwheel_wire::index_key_fits;
 use cartwheel_wire::limits::{KEY_BYTES_MAX, TERM_BYTES_MAX};
 
@@ -208,13 +208,13 @@ fn span(
 }
 
 /// Returns Riak's name for the error of a listing.
-pub fn reason(error: &CoverageError) -> &'static str {
+pub fn reason(error: &ListingError) -> &'static str {
     match error {
-        CoverageError::Uncovered { .. } => "insufficient_vnodes_available",
-        CoverageError::Timeout => "timeout",
-        CoverageError::Overloaded { .. } => "overload",
-        CoverageError::NotAMember => "not_a_member",
-        CoverageError::NoType => "no_type",
+        ListingError::Uncovered { .. } => "insufficient_vnodes_available",
+        ListingError::Timeout => "timeout",
+        ListingError::Overloaded { .. } => "overload",
+        ListingError::NotAMember => "not_a_member",
+        ListingError::NoType => "no_type",
     }
 }
 

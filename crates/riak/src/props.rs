@@ -20,7 +20,7 @@ pub use read::read;
 pub use render::{OwnerProps, render};
 
 use cartwheel_core::AdminOp;
-use cartwheel_core::membership::{Bucket, Props};
+use cartwheel_core::bucket::{Bucket, Props};
 use serde_json::{Value, json};
 
 pub(crate) const TTL_ALLOWED: &str = "a whole number of seconds from 0 (for ever) to 4294967295";

@@ -1,11 +1,8 @@
 //! Serves the requests for keys of both APIs, in the steps that each needs. The production node and the simulator of applications
 //! run the same functions, each on its own [`Node`].
 
-mod expired_siblings;
 pub mod http;
-mod merged_data_types;
 pub mod pb;
-mod repeated_writes;
 
 use std::time::Duration;
 
@@ -15,9 +12,6 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
-use self::expired_siblings::without_expired_siblings;
-use self::merged_data_types::with_merged_data_types;
-use self::repeated_writes::without_copies;
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};
 
@@ -31,7 +25,7 @@ pub trait Node {
     /// Creates an id for a request without one. Riak's own clients never send an id.
     fn new_request_id(&self) -> RequestId;
 
-    /// Passes a request to the core, and returns what [`shown_to_client`] makes of its answer.
+    /// Passes a request to the core, and returns what [`Answer::shown_to_client`] makes of its answer.
     async fn submit(
         &self,
         request: RequestId,
@@ -49,11 +43,6 @@ pub trait Node {
 pub struct Unavailable {
     pub status: StatusCode,
     pub message: String,
-}
-
-/// Hides the copies of a write that was done twice and expired siblings, and merges the versions of a data type.
-pub fn shown_to_client(answer: Answer, request: RequestId) -> Answer {
-    without_expired_siblings(with_merged_data_types(without_copies(answer), request))
 }
 
 /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes

@@ -2,7 +2,7 @@
 
 mod pcre;
 
-use cartwheel_core::coverage::{Entry, Query};
+use cartwheel_core::listing::{Entry, Query};
 use regex::bytes::{Regex, RegexBuilder};
 
 const PATTERN_BYTES_MAX: usize = 64 << 10;
@@ -41,7 +41,7 @@ impl TermFilter {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use cartwheel_core::membership::Bucket;
+    use cartwheel_core::bucket::Bucket;
 
     use super::*;
     use crate::index::{IndexRequest, TermSelector};

@@ -28,7 +28,7 @@ pub enum OpenError {
     OtherNode { path: PathBuf, expected: String, found: String },
     #[error("{} has format {found}; this release knows {known}: it was written by a later one", path.display())]
     NewerFormat { path: PathBuf, found: u64, known: u64 },
-    /// Blocks of the engine are damaged. [`Store::salvage`](crate::Store::salvage) rebuilds the engine from everything
+    /// Blocks of the engine are damaged. [`Store::rebuild`](crate::Store::rebuild) rebuilds the engine from everything
     /// that can be read.
     #[error("the engine in {} has blocks that fail their checksums", path.display())]
     Blocks { path: PathBuf },
@@ -64,7 +64,7 @@ impl OpenError {
     }
 
     /// Converts an error of the engine. Damage becomes [`Self::Blocks`], because it can be
-    /// [salvaged](crate::Store::salvage).
+    /// [rebuilt](crate::Store::rebuild).
     pub(crate) fn engine(path: impl Into<PathBuf>) -> impl FnOnce(EngineError) -> Self {
         let path = path.into();
         move |source| match source.is_damage() {

@@ -21,9 +21,9 @@ use crate::file_system::{self, TEMPORARY, parent_of, sync_directory};
 use crate::identity::Identity;
 use crate::lock::{DirectoryLock, LOCK_FILE};
 use crate::permissions::{create_private_directory, restrict_access};
+use crate::rebuild;
 use crate::repair::{Witnesses, check_and_repair};
 use crate::restore;
-use crate::salvage;
 use crate::scrub::ScrubSettings;
 use crate::sync::lock;
 use crate::upgrade::upgrade;
@@ -172,11 +172,11 @@ impl OpenedStore {
     }
 }
 
-/// Locks `dir`, completes an interrupted salvage, checks that the data belongs to `identity`, and upgrades it. The function
+/// Locks `dir`, completes an interrupted rebuild, checks that the data belongs to `identity`, and upgrades it. The function
 /// returns the lock, and the store id if the identity file can be read.
 pub fn take_over(dir: &Path, identity: &Identity) -> Result<(DirectoryLock, Option<StoreId>), OpenError> {
     let lock = DirectoryLock::acquire(dir)?;
-    salvage::complete_interrupted(dir)?;
+    rebuild::complete_interrupted(dir)?;
     // The engine also contains the identity of its owner.
     let known = unless_damaged(Identity::read(dir))?;
     if let Some((found, _)) = &known {

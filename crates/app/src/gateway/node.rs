@@ -5,14 +5,15 @@ use std::future::poll_fn;
 use std::task::Poll;
 use std::time::Duration;
 
-use cartwheel_core::coverage::{CoverageError, Entry, Listing};
+use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::{PlanError, Props};
+use cartwheel_core::listing::{Entry, Listing, ListingError};
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key};
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{Node, Unavailable, shown_to_client};
+use cartwheel_riak::serve::{Node, Unavailable};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
@@ -30,7 +31,7 @@ pub enum Answered {
     Executed(Result<Answer, ClientError>),
     /// The properties if the node knows the bucket type, and whether the node takes requests.
     Props(Option<Box<OwnerProps>>, bool),
-    Listed(Result<Vec<Entry>, CoverageError>),
+    Listed(Result<Vec<Entry>, ListingError>),
     Changed(Result<(), PlanError>),
 }
 
@@ -72,7 +73,7 @@ impl SimulatedNode {
         &self,
         listing: Listing,
         filter: Option<TermFilter>,
-    ) -> Result<Vec<Entry>, CoverageError> {
+    ) -> Result<Vec<Entry>, ListingError> {
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         let listing = Listing { limit: listing.limit.filter(|_| filter.is_none()), ..listing };
         let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
@@ -117,7 +118,7 @@ impl Node for SimulatedNode {
     ) -> Result<Answer, ClientError> {
         let question = Question::Execute { request, key: key.clone(), op, timeout };
         let Answered::Executed(result) = self.ask(question).await else { unreachable!("{WRONG}") };
-        result.map(|answer| shown_to_client(answer, request))
+        result.map(|answer| answer.shown_to_client(request))
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {

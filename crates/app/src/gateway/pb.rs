@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::AdminOp;
-use cartwheel_core::coverage::Listing;
+use cartwheel_core::listing::Listing;
 use cartwheel_riak::pb::message::{
     RpbBucketProps, RpbGetBucketResp, RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
     RpbListBucketsResp, RpbListKeysResp,

@@ -77,7 +77,7 @@ fn parse_unmet_quorum(text: &str) -> Option<(String, u32, u32)> {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::coverage::{CoverageError, Query};
+    use cartwheel_core::listing::{ListingError, Query};
     use cartwheel_core::{ClientError, InvalidRequest, datatype};
     use cartwheel_riak::pb::frame::FrameError;
     use cartwheel_riak::pb::{Refusal, listing_refusal};
@@ -140,7 +140,7 @@ mod tests {
     #[test]
     fn all_requests_can_go_to_another_node_if_one_is_not_a_member() {
         let query = Query::Buckets { bucket_type: "default".into() };
-        let listing = listing_refusal(&query, &CoverageError::NotAMember);
+        let listing = listing_refusal(&query, &ListingError::NotAMember);
         for refusal in [listing, Refusal::Failed(ClientError::NotAMember)] {
             let error = write(&refusal.to_string());
             assert!(matches!(error, Error::NotServing(_)), "{error:?}");

@@ -11,7 +11,7 @@
 //! If no node has, the coordinator requests the state from a node that has sent the digest ([`digests`](super::digests)).
 //!
 //! R replies are not always enough, because the keys of a bucket can have fewer homes than the cluster's N, and this
-//! number can change ([`Props::n_val`](crate::membership::Props::n_val)):
+//! number can change ([`Props::n_val`](crate::bucket::Props::n_val)):
 //!
 //! - If a key has fewer than N homes, the coordinator reads from the other homes of its partition before it responds
 //!   "not found". One of them may have been a fallback for a home that was down, or a home when the key was written.

@@ -1,4 +1,4 @@
-//! Coordinates listings of keys, buckets and index entries over all partitions. [`crate::coverage`] describes what a
+//! Coordinates listings of keys, buckets and index entries over all partitions. [`crate::listing`] describes what a
 //! listing guarantees.
 //!
 //! The coordinator reads a listing through a few *streams*. Each stream reads some partitions from one node, page by
@@ -30,15 +30,15 @@ use alloc::vec::Vec;
 use self::merge::{PartBuilder, Source};
 use self::plan::{UncoveredPartition, plan};
 use crate::boundary::Output;
-use crate::coverage::{
-    CoverageError, CoverageMessage, CoverageReply, ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX,
-    Listing, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
-};
+use crate::bucket::Bucket;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
-use crate::membership::Bucket;
+use crate::listing::{
+    ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingMessage,
+    ListingReply, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
+};
 use crate::message::Message;
 use crate::pending_storage::Waiter;
 use crate::ring::Partition;
@@ -116,7 +116,7 @@ impl Listings {
         let Listing { query, after, limit, timeout } = request;
         let expires_at = cx.time() + timeout.unwrap_or(TIMEOUT);
         if self.running.len() >= LISTINGS_MAX as usize {
-            return reply(cx, call, Err(CoverageError::Overloaded { limit: LISTINGS_MAX }));
+            return reply(cx, call, Err(ListingError::Overloaded { limit: LISTINGS_MAX }));
         }
         let mut listing = ActiveListing {
             homes: HomeCounts::of(cx, &query),
@@ -134,7 +134,7 @@ impl Listings {
             Ok(streams) => listing.streams = streams,
             Err(error) => return reply(cx, call, Err(error)),
         }
-        cx.arm(expires_at, Timer::Coverage(call));
+        cx.arm(expires_at, Timer::Listing(call));
         self.running.insert(call, listing);
         self.advance(cx, call);
     }
@@ -148,13 +148,13 @@ impl Listings {
 
     pub fn cancel(&mut self, cx: &mut Cx, call: CallId) {
         let Some(listing) = self.running.remove(&call) else { return };
-        cx.disarm(listing.expires_at, Timer::Coverage(call));
+        cx.disarm(listing.expires_at, Timer::Listing(call));
         for pending in listing.streams.into_iter().filter_map(|stream| stream.pending) {
-            cx.disarm(pending.timer_at, Timer::CoveragePage(pending.op));
+            cx.disarm(pending.timer_at, Timer::ListingPage(pending.op));
         }
     }
 
-    pub fn end(&mut self, cx: &mut Cx, call: CallId, error: CoverageError) {
+    pub fn end(&mut self, cx: &mut Cx, call: CallId, error: ListingError) {
         if self.running.contains_key(&call) {
             self.cancel(cx, call);
             reply(cx, call, Err(error));
@@ -182,8 +182,8 @@ impl Listings {
         cx.record_missed_reply(*node, pending.sent_at);
         pending.attempt = Attempt::Second;
         pending.timer_at = cx.time() + cx.env.config.replica_timeout * SECOND_TIMEOUT_FACTOR;
-        cx.arm(pending.timer_at, Timer::CoveragePage(op));
-        let ask = CoverageMessage::Ask { op, n: *n, scan: pending.scan.clone() };
+        cx.arm(pending.timer_at, Timer::ListingPage(op));
+        let ask = ListingMessage::Ask { op, n: *n, scan: pending.scan.clone() };
         cx.send(*node, Message::Coverage(ask));
     }
 
@@ -203,7 +203,7 @@ impl Listings {
         let stream = &mut listing.streams[at];
         match result {
             _ if stream.node != from => {}
-            _ if cx.time() >= listing.expires_at => self.end(cx, call, CoverageError::Timeout),
+            _ if cx.time() >= listing.expires_at => self.end(cx, call, ListingError::Timeout),
             // The next page must start after the start of this one. Otherwise the coordinator would request the same
             // page for ever.
             Ok(found) if found.next.is_none() || found.next > stream.after => {
@@ -243,7 +243,7 @@ impl Listings {
         let Some((call, listing, at)) = self.waiting_for(op) else { return };
         let mut stream = listing.streams.swap_remove(at);
         let Some(pending) = &mut stream.pending else { return };
-        cx.disarm(pending.timer_at, Timer::CoveragePage(op));
+        cx.disarm(pending.timer_at, Timer::ListingPage(op));
         let (partitions, after) = (&stream.partitions, stream.after.as_ref());
         if let Ok(streams) = listing.plan_streams(cx, partitions, after) {
             listing.streams.extend(streams);
@@ -258,7 +258,7 @@ impl Listings {
         }
         pending.attempt = Attempt::Paused;
         pending.timer_at = cx.time() + cx.env.config.replica_timeout;
-        cx.arm(pending.timer_at, Timer::CoveragePage(op));
+        cx.arm(pending.timer_at, Timer::ListingPage(op));
         listing.streams.push(stream);
     }
 
@@ -296,7 +296,7 @@ impl ActiveListing {
         cx: &Cx,
         partitions: &[Partition],
         after: Option<&Entry>,
-    ) -> Result<Vec<Stream>, CoverageError> {
+    ) -> Result<Vec<Stream>, ListingError> {
         let is_available = |node: NodeId, partition: Partition| {
             let has_failed = self.failed_homes.contains_key(&(partition, node));
             let recovers = node == cx.me() && cx.env.recovering.contains(&partition);
@@ -313,8 +313,7 @@ impl ActiveListing {
         let mut streams = Vec::new();
         for (n, partitions) in [(least, with_first_home), (now, others)] {
             let plan = plan(&partitions, cx.me(), |partition| homes(partition, n));
-            let plan =
-                plan.map_err(|UncoveredPartition(partition)| CoverageError::Uncovered { partition })?;
+            let plan = plan.map_err(|UncoveredPartition(partition)| ListingError::Uncovered { partition })?;
             streams.extend(plan.into_iter().map(|one| Stream {
                 node: one.node,
                 partitions: one.partitions.into(),
@@ -354,7 +353,7 @@ impl HomeCounts {
 impl Stream {
     fn add_page(&mut self, cx: &mut Cx, found: EntryPage) {
         if let Some(pending) = self.pending.take() {
-            cx.disarm(pending.timer_at, Timer::CoveragePage(pending.op));
+            cx.disarm(pending.timer_at, Timer::ListingPage(pending.op));
         }
         self.source = Source { entries: found.entries.into(), is_open: found.next.is_some() };
         self.after = found.next;
@@ -377,8 +376,8 @@ impl Stream {
             let local = LocalScan { from: self.node, op, n, partitions: scan.partitions.clone() };
             local.start(cx, scan);
         } else {
-            cx.arm(timer_at, Timer::CoveragePage(op));
-            cx.send(self.node, Message::Coverage(CoverageMessage::Ask { op, n, scan }));
+            cx.arm(timer_at, Timer::ListingPage(op));
+            cx.send(self.node, Message::Coverage(ListingMessage::Ask { op, n, scan }));
         }
     }
 }
@@ -413,11 +412,11 @@ impl LocalScan {
         if !cx.has(Flaw::ListingsIgnoreExpiry) {
             scan.now = cx.now.wall;
         }
-        cx.storage(StorageOp::Scan { scan }, Waiter::Coverage(self));
+        cx.storage(StorageOp::Scan { scan }, Waiter::Listing(self));
     }
 
     fn reply(&self, cx: &mut Cx, result: Result<EntryPage, Refusal>) {
-        cx.send(self.from, Message::Coverage(CoverageMessage::Answer { op: self.op, result }));
+        cx.send(self.from, Message::Coverage(ListingMessage::Answer { op: self.op, result }));
     }
 
     fn check_partitions(&self, cx: &Cx) -> Result<(), Refusal> {
@@ -432,6 +431,6 @@ impl LocalScan {
     }
 }
 
-fn reply(cx: &mut Cx, call: CallId, result: Result<Part, CoverageError>) {
-    cx.out.push(Output::Coverage(CoverageReply { call, result }));
+fn reply(cx: &mut Cx, call: CallId, result: Result<Part, ListingError>) {
+    cx.out.push(Output::Coverage(ListingReply { call, result }));
 }

@@ -135,8 +135,8 @@ impl Puts {
         silent_nodes: &[NodeId],
     ) {
         let (op, identity) = (cx.next_request(Requester::Puts), put.write.identity());
-        let (mut running, owed) = Put::new(cx, put, identity, callers, dot, silent_nodes);
-        let update = Update::Merge { siblings: state.clone(), owed, policy: running.policy };
+        let (mut running, hint_home) = Put::new(cx, put, identity, callers, dot, silent_nodes);
+        let update = Update::Merge { siblings: state.clone(), owed: hint_home, policy: running.policy };
         cx.apply(running.request.key.clone(), update, Waiter::Put(op));
         running.send_state(cx, op, (state, dot));
         self.insert(op, running);

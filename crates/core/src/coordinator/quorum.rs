@@ -4,9 +4,9 @@
 use alloc::vec::Vec;
 
 use crate::boundary::{ClientError, InvalidRequest, Quorum, QuorumKind, ReadOptions, WriteOptions};
+use crate::bucket::EffectiveProps;
 use crate::config::Config;
 use crate::id::NodeId;
-use crate::membership::EffectiveProps;
 
 impl Quorum {
     /// Returns the number of nodes that this quorum requires if there are `n` homes. `default` replaces

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::cluster::Cluster;
 use super::lone_writes::LoneBoots;
 use super::metadata::MetadataValue;
-use super::props::Props;
 use super::register::Register;
+use crate::bucket::Props;
 
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
 const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
@@ -84,7 +84,7 @@ impl Cluster {
     }
 
     /// Checks whether two first settings of a bucket had different `n_val`. An empty name stands for the bucket type.
-    pub(super) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
+    pub(crate) fn had_competing_homes(&self, bucket_type: &[u8], bucket: &[u8]) -> bool {
         self.metadata.contains_key(&homes_entry(bucket_type, bucket)[..])
     }
 

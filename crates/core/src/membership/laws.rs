@@ -9,7 +9,7 @@ use quickcheck::{Arbitrary, Gen};
 use super::cluster::Cluster;
 use super::member::{Contact, MemberStatus, Progress, Share};
 use super::plan::{Change, Departure, PlanError};
-use super::props::{Bucket, Props};
+use crate::bucket::{Bucket, Props};
 use crate::id::NodeId;
 use crate::key::Key;
 use crate::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};

@@ -23,7 +23,7 @@ impl<T: Clone + Ord> Register<T> {
         *self = Self { count: self.count.saturating_add(1), by, value };
     }
 
-    pub(super) fn set_if_different(&mut self, by: NodeId, value: T) {
+    pub(crate) fn set_if_different(&mut self, by: NodeId, value: T) {
         if self.value != value {
             self.set(by, value);
         }

@@ -10,13 +10,13 @@ use crate::boundary::{
 };
 use crate::coordinator::quorum::{GetNeeds, Needs};
 use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, answer_caller};
-use crate::coverage::CoverageError;
 use crate::cx::Cx;
 use crate::datatype::Mutation;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
+use crate::listing::ListingError;
 use crate::membership::{
     self, Cluster, Plan, PlanError, StartupState, WorkInProgress, are_equal_for_drivers,
 };
@@ -338,7 +338,7 @@ impl Machines {
             }
             Message::Reap(message) if self.gossip.is_ready() => self.on_reap(cx, from, message),
             Message::Reap(_) | Message::Liveness(LivenessMessage::Pong) => {}
-            Message::Coverage(message) => self.on_coverage_message(cx, from, message),
+            Message::Coverage(message) => self.on_listing_message(cx, from, message),
         }
     }
 
@@ -559,8 +559,8 @@ impl Machines {
                 self.serve_waiting_clients(cx);
             }
             Timer::Probe => membership::on_probe_timer(cx),
-            Timer::Coverage(call) => self.listings.end(cx, call, CoverageError::Timeout),
-            Timer::CoveragePage(op) => self.listings.on_page_timeout(cx, op),
+            Timer::Listing(call) => self.listings.end(cx, call, ListingError::Timeout),
+            Timer::ListingPage(op) => self.listings.on_page_timeout(cx, op),
         }
     }
 }

@@ -104,7 +104,7 @@ impl Machines {
                     self.puts.on_lone_boots_saved(cx);
                 }
             }
-            (Found { result, .. }, Some(Waiter::Coverage(scan))) => {
+            (Found { result, .. }, Some(Waiter::Listing(scan))) => {
                 self.listings.on_scanned(cx, &scan, result);
             }
             (_, waiter) => unexpected("request", waiter.as_ref()),

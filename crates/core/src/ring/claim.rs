@@ -51,13 +51,6 @@ pub fn claim_homes(before: &[NodeId], claimants: &[Claimant], partitions: u32, n
     claim_with(before, claimants, partitions, n, None)
 }
 
-/// Returns an owner for each partition, which is the first of its homes. `before` contains the present owners.
-#[deprecated(note = "`claim_homes` returns all homes of each partition")]
-pub fn claim(before: &[NodeId], claimants: &[Claimant], partitions: u32, n: u8) -> Vec<NodeId> {
-    let homes = claim_homes(before, claimants, partitions, n);
-    homes.chunks(homes.len() / partitions as usize).map(|homes| homes[0]).collect()
-}
-
 /// Does the same as [`claim_homes`]. `flaw` can switch on a planted bug.
 pub(crate) fn claim_with(
     before: &[NodeId],

@@ -6,9 +6,10 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::coverage::{CoverageError, CoverageOp, CoverageRequest, Entry, Listing, Part};
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
-use cartwheel_core::membership::{Bucket, Cluster, Contact, LastBoot, Props};
+use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
+use cartwheel_core::membership::{Cluster, Contact, LastBoot};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::{HintTotal, Record};
 use cartwheel_core::ring::{Ring, RingEpoch};
@@ -37,7 +38,7 @@ pub struct TestCluster {
     messages: VecDeque<(u64, u64, Message)>,
     replies: BTreeMap<CallId, Result<Answer, ClientError>>,
     /// The parts of each listing, and the error that ended it, if any.
-    pub parts: BTreeMap<CallId, Vec<Result<Part, CoverageError>>>,
+    pub parts: BTreeMap<CallId, Vec<Result<Part, ListingError>>>,
     calls: u64,
     /// Nodes that can neither send nor receive messages.
     pub cut: BTreeSet<u64>,
@@ -316,7 +317,7 @@ impl TestCluster {
             let hints = if hint_homes.is_empty() {
                 String::new()
             } else {
-                format!(", owed to {}", hint_homes.join(" "))
+                format!(", hint for {}", hint_homes.join(" "))
             };
             format!("n{node} holds [{}]{hints}\n", values.join(" | "))
         };
@@ -387,17 +388,17 @@ impl TestCluster {
     pub fn list(&mut self, node: u64, listing: Listing) -> CallId {
         self.calls += 1;
         let call = CallId(self.calls);
-        self.continue_listing(node, call, CoverageOp::Begin(Box::new(listing)));
+        self.continue_listing(node, call, ListingOp::Begin(Box::new(listing)));
         call
     }
 
-    pub fn continue_listing(&mut self, node: u64, call: CallId, op: CoverageOp) {
-        self.handle(node, Input::Coverage(CoverageRequest { call, op }));
+    pub fn continue_listing(&mut self, node: u64, call: CallId, op: ListingOp) {
+        self.handle(node, Input::Coverage(ListingRequest { call, op }));
         self.deliver_messages();
     }
 
     /// Collects all parts of a listing. It requests each part after the previous one, and waits for late ones.
-    pub fn collect_listing(&mut self, node: u64, call: CallId) -> Result<Vec<Entry>, CoverageError> {
+    pub fn collect_listing(&mut self, node: u64, call: CallId) -> Result<Vec<Entry>, ListingError> {
         let mut all = Vec::new();
         for _ in 0..100_000 {
             match self.parts.entry(call).or_default().pop() {
@@ -406,7 +407,7 @@ impl TestCluster {
                     if is_last {
                         return Ok(all);
                     }
-                    self.continue_listing(node, call, CoverageOp::Next);
+                    self.continue_listing(node, call, ListingOp::Next);
                 }
                 Some(Err(error)) => return Err(error),
                 None => self.advance(Duration::from_millis(100)),

@@ -1,10 +1,10 @@
 //! Tests puts and gets on a small cluster. Each test checks one guarantee.
 
-mod coverage;
 mod digests;
 mod forwards;
 mod lab;
 mod leaving;
+mod listings;
 mod long_timeouts;
 mod old_copies;
 mod props;

@@ -1,4 +1,4 @@
-use cartwheel_core::membership::{Bucket, Props};
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{
     AdminOp, ClientError, Event, InvalidRequest, Key, Quorum, QuorumKind, ReadOptions, WriteOptions,

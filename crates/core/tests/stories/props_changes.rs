@@ -1,7 +1,7 @@
 //! Tests changes of the properties of a bucket that has data.
 
-use cartwheel_core::coverage::{Listing, Query, Span};
-use cartwheel_core::membership::{Bucket, Props};
+use cartwheel_core::bucket::{Bucket, Props};
+use cartwheel_core::listing::{Listing, Query, Span};
 use cartwheel_core::version::Context;
 use cartwheel_core::{AdminOp, Quorum};
 

@@ -1,8 +1,9 @@
 //! Tests bucket types, and the metadata that drivers store in the cluster's state.
 
+use cartwheel_core::bucket::{Datatype, Props};
 use cartwheel_core::datatype::{Op, Refusal, SetOp};
 use cartwheel_core::id::CallId;
-use cartwheel_core::membership::{Datatype, MetadataValue, Props};
+use cartwheel_core::membership::MetadataValue;
 use cartwheel_core::version::Value;
 use cartwheel_core::{AdminOp, ClientError, ClientOp, Event, Key, Quorum, ReadOptions, WriteOptions};
 

@@ -3,13 +3,12 @@
 
 mod import;
 
-use cartwheel_core::coverage::{CoverageError, Entry, Listing, Query, Span};
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::content::Content;
-use cartwheel_riak::serve::shown_to_client;
 use http::Method;
 use http::request::Parts;
 use tokio::sync::oneshot;
@@ -119,7 +118,7 @@ impl ClientApi {
         let listing = Listing { query, after, limit: Some(KEYS_PER_REQUEST_MAX as u32), timeout: None };
         let failed = |error| -> RequestFailure {
             match error {
-                CoverageError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
+                ListingError::NoType => AdminError::new("not_found", no_type(&request.bucket_type.0)).into(),
                 _ => AdminError::new("unavailable", error.to_string()).into(),
             }
         };
@@ -223,7 +222,7 @@ fn no_type(name: &[u8]) -> String {
 }
 
 fn size_of_key(answer: Answer) -> BucketSize {
-    let shown = shown_to_client(answer, RequestId(0)).siblings;
+    let shown = answer.shown_to_client(RequestId(0)).siblings;
     let bytes = shown.versions().iter().map(|version| match &version.value {
         Value::Data(data) => {
             Content::from_data(data).map_or(data.len(), |content| content.value.len()) as u64

@@ -1,7 +1,7 @@
 //! Implements listings and index queries over HTTP. The response is sent either as a whole, or in chunks while the
 //! nodes are still searching.
 
-use cartwheel_core::coverage::{CoverageError, Entry};
+use cartwheel_core::listing::{Entry, ListingError};
 use cartwheel_riak::http::{Index, ListRequest, Refusal, ResponseForm};
 use cartwheel_riak::props::OwnerProps;
 
@@ -29,7 +29,7 @@ impl ClientApi {
             }
             None => None,
         };
-        let failed = |error: CoverageError| -> RequestFailure {
+        let failed = |error: ListingError| -> RequestFailure {
             list.refusal(&error).unwrap_or_else(|| list.whole(list.error(&error))).into()
         };
         let mut parts =
@@ -61,7 +61,7 @@ impl ClientApi {
         if index.is_head {
             return Ok(index.whole(&[]).into());
         }
-        let failed = |error: CoverageError| RequestFailure::from(index.failed(&error));
+        let failed = |error: ListingError| RequestFailure::from(index.failed(&error));
         let mut parts = ListingParts::begin(self, reauthorization, index.listing.clone(), filter)
             .await
             .map_err(failed)?;
@@ -86,7 +86,7 @@ async fn send_list(
     list: ListRequest,
     props: Option<OwnerProps>,
     mut parts: ListingParts,
-    first: Option<Result<Vec<Entry>, CoverageError>>,
+    first: Option<Result<Vec<Entry>, ListingError>>,
     chunk_sender: ChunkSender,
 ) -> Result<(), Denial> {
     if let Some(opening) = list.opening(props.as_ref()) {

@@ -12,7 +12,7 @@
 //! The two probes never need credentials. The other pages do if security is on.
 
 use bytes::Bytes;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE};
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};

@@ -1,7 +1,8 @@
 //! Shows and changes bucket types, for operators.
 
 use cartwheel_core::AdminOp;
-use cartwheel_core::membership::{PlanError, Props, TypeError};
+use cartwheel_core::bucket::{Props, TypeError};
+use cartwheel_core::membership::PlanError;
 use cartwheel_riak::props;
 
 use super::Response;

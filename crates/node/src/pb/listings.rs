@@ -2,7 +2,7 @@
 //! single one if the client wants that.
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Query};
+use cartwheel_core::listing::{Entry, ListingError, Query};
 use cartwheel_riak::pb::message::{
     CodedMessage, RpbIndexBodyResp, RpbIndexReq, RpbIndexResp, RpbListBucketsReq, RpbListBucketsResp,
     RpbListKeysReq, RpbListKeysResp,
@@ -65,7 +65,7 @@ async fn send_names<M: CodedMessage>(
 }
 
 async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, RequestFailure> {
-    let failed = |error: CoverageError| listing_refusal(query, &error).into();
+    let failed = |error: ListingError| listing_refusal(query, &error).into();
     let too_long = || {
         let why = format!("the list is longer than {WHOLE_BYTES_MAX} bytes: ask for it as a stream");
         Refusal::Other(why).into()

@@ -1,5 +1,5 @@
 use cartwheel_core::AdminOp;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_riak::pb::Refusal;
 use cartwheel_riak::pb::message::{RpbBucketProps, RpbGetBucketResp};
 use cartwheel_riak::pb::props::{parse, render, to_refusal};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use cartwheel_core::coverage::CoverageMessage;
+use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 
 /// Returns the kind of a message, for counting, and whether it is a background message: such a message is repeated
@@ -35,7 +35,7 @@ fn value_bytes(message: &Message) -> u64 {
             value.value_bytes()
         }
         Message::Forward(ForwardMessage::Reply { result: Ok(answer), .. }) => answer.siblings.value_bytes(),
-        Message::Coverage(CoverageMessage::Answer { result: Ok(page), .. }) => {
+        Message::Coverage(ListingMessage::Answer { result: Ok(page), .. }) => {
             page.entries.iter().map(|entry| entry.bytes() as u64).sum()
         }
         _ => 0,

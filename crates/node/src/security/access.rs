@@ -1,8 +1,8 @@
 //! Determines what a request does, and where. This selects its row in the table of permissions.
 
 use cartwheel_core::Key;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::Bucket;
 use cartwheel_riak::http::{Call, ListTarget, PropsVerb};
 use cartwheel_riak::pb::{Request, bucket_of};
 use cartwheel_riak::props::Owner;

@@ -163,7 +163,7 @@ fn parse_grantee(name: String, key: &str, known: impl FnOnce(&str) -> bool) -> R
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::membership::Bucket;
+    use cartwheel_core::bucket::Bucket;
 
     use super::super::policy::Permission;
     use super::*;

@@ -651,7 +651,7 @@ mod tests {
         let gate = gate();
         let policy = gate.policy();
         let alice = Principal::User { name: "alice".to_owned(), policy };
-        let carts = Scope::Bucket(cartwheel_core::membership::Bucket {
+        let carts = Scope::Bucket(cartwheel_core::bucket::Bucket {
             bucket_type: b"default".to_vec(),
             name: b"carts".to_vec(),
         });

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use ipnet::{IpNet, Ipv4Net};
 use quickcheck::{Arbitrary, Gen};
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use ipnet::{IpAdd, IpNet};
 use serde::Deserialize;
 

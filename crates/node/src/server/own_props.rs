@@ -1,6 +1,6 @@
 //! Lists the properties that operators have set, for an export. Defaults are left out, because they belong to the cluster.
 
-use cartwheel_core::membership::Props;
+use cartwheel_core::bucket::Props;
 use cartwheel_riak::props::{Owner, OwnerProps, read, render};
 use serde_json::{Map, Value};
 

@@ -1,5 +1,5 @@
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::Bucket;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method};
 

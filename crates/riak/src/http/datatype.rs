@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::{Bucket, EffectiveProps};
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};

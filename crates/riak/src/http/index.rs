@@ -1,8 +1,8 @@
 //! Handles queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Listing};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
@@ -91,13 +91,13 @@ impl Index {
     }
 
     /// Creates the response for a query that failed before the response began.
-    pub fn failed(&self, error: &CoverageError) -> Response {
+    pub fn failed(&self, error: &ListingError) -> Response {
         let response = match error {
-            CoverageError::NoType => {
+            ListingError::NoType => {
                 let bucket_type = String::from_utf8_lossy(&self.bucket.bucket_type).into_owned();
                 response::refused(&Refusal::UnknownType(bucket_type))
             }
-            CoverageError::Timeout => response::refused(&Refusal::TimedOut),
+            ListingError::Timeout => response::refused(&Refusal::TimedOut),
             error => response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", index::reason(error))),
         };
         with(response, response::ERROR, error.to_string().as_bytes())
@@ -117,7 +117,7 @@ impl Index {
         part(boundary, &json!({ "continuation": continuation }))
     }
 
-    pub fn error_part(&self, boundary: &str, error: &CoverageError) -> Bytes {
+    pub fn error_part(&self, boundary: &str, error: &ListingError) -> Bytes {
         part(boundary, &json!({ "error": index::reason(error) }))
     }
 

@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Listing, Query as CoreQuery, Span};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, Listing, ListingError, Query as CoreQuery, Span};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -113,22 +113,22 @@ impl ListRequest {
     }
 
     /// Encodes an error, as the whole body or at its end.
-    pub fn error(&self, error: &CoverageError) -> Bytes {
+    pub fn error(&self, error: &ListingError) -> Bytes {
         json!({ "error": index::reason(error) }).to_string().into()
     }
 
     /// Returns the response to an error that is not reported in the body of the listing. `None`: the caller must use
     /// [`error`](Self::error).
-    pub fn refusal(&self, error: &CoverageError) -> Option<Response> {
+    pub fn refusal(&self, error: &ListingError) -> Option<Response> {
         match error {
             // For an unknown bucket type, Riak responds with its general page for unknown paths.
-            CoverageError::NoType => Some(response::vary_encoding(response::no_such_page())),
+            ListingError::NoType => Some(response::vary_encoding(response::no_such_page())),
             // This node has not started the listing, but another one can.
-            CoverageError::NotAMember | CoverageError::Overloaded { .. } => {
+            ListingError::NotAMember | ListingError::Overloaded { .. } => {
                 let response = response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"));
                 Some(with(response, response::ERROR, error.to_string().as_bytes()))
             }
-            CoverageError::Uncovered { .. } | CoverageError::Timeout => None,
+            ListingError::Uncovered { .. } | ListingError::Timeout => None,
         }
     }
 }
@@ -188,7 +188,7 @@ mod tests {
         let entry = |key: &'static [u8]| Entry { term: Bytes::new(), key: Bytes::from_static(key) };
         let entries = [entry(b"a\"b"), entry(b"\xff")];
         assert_eq!(keys.names(entries.iter()), "{\"keys\":[\"a\\\"b\",\"\u{fffd}\"]}");
-        assert_eq!(keys.error(&CoverageError::Timeout), "{\"error\":\"timeout\"}");
+        assert_eq!(keys.error(&ListingError::Timeout), "{\"error\":\"timeout\"}");
         assert_eq!(keys.nothing().body(), "{}");
     }
 
@@ -196,8 +196,8 @@ mod tests {
     fn a_node_that_has_not_started_a_listing_responds_with_an_error() {
         let keys = list("/buckets/b/keys?keys=true").expect("understood");
         let status = |error| keys.refusal(&error).map(|response| response.status().as_u16());
-        assert_eq!(status(CoverageError::NotAMember), Some(503));
-        assert_eq!(status(CoverageError::Overloaded { limit: 128 }), Some(503));
-        assert_eq!(status(CoverageError::Timeout), None, "Riak's status is 200");
+        assert_eq!(status(ListingError::NotAMember), Some(503));
+        assert_eq!(status(ListingError::Overloaded { limit: 128 }), Some(503));
+        assert_eq!(status(ListingError::Timeout), None, "Riak's status is 200");
     }
 }

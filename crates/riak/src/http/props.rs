@@ -1,6 +1,6 @@
 //! Reads, sets and resets the properties of a bucket or a bucket type.
 
-use cartwheel_core::membership::{Props, PropsError, TypeError};
+use cartwheel_core::bucket::{Props, PropsError, TypeError};
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
@@ -89,8 +89,8 @@ impl BucketProps {
 
 #[cfg(test)]
 mod tests {
+    use cartwheel_core::bucket::{Bucket, EffectiveProps};
     use cartwheel_core::id::NodeId;
-    use cartwheel_core::membership::{Bucket, EffectiveProps};
     use cartwheel_core::ring::Ring;
     use cartwheel_core::{Config, Key, Quorum};
 

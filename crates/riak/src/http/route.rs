@@ -1,5 +1,5 @@
 use cartwheel_core::Key;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use http::Method;
 use percent_encoding::percent_decode;
 

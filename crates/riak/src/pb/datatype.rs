@@ -8,9 +8,9 @@ mod values;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::datatype::{Kind, MergedValue, Op};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::{Bucket, EffectiveProps};
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
 use cartwheel_wire::encode_context;

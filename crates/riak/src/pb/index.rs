@@ -1,6 +1,6 @@
 use bytes::Bytes;
-use cartwheel_core::coverage::{Entry, Listing};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, Listing};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
 use cartwheel_wire::encode_context;
 

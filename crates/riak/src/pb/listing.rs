@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{CoverageError, Listing, Query, Span};
+use cartwheel_core::listing::{Listing, ListingError, Query, Span};
 
 use super::get::timeout;
 use super::message::{RpbListBucketsReq, RpbListKeysReq};
@@ -23,13 +23,13 @@ pub fn list_buckets(request: &RpbListBucketsReq) -> Result<Listing, Refusal> {
     Ok(Listing { query, after: None, limit: None, timeout: timeout(request.timeout)? })
 }
 
-pub fn listing_refusal(query: &Query, error: &CoverageError) -> Refusal {
+pub fn listing_refusal(query: &Query, error: &ListingError) -> Refusal {
     Refusal::Other(match error {
-        CoverageError::NoType => {
+        ListingError::NoType => {
             format!("No bucket-type named '{}'", String::from_utf8_lossy(query.bucket_type()))
         }
         // Clients know this text from all other requests, and ask another node.
-        CoverageError::NotAMember => error.to_string(),
+        ListingError::NotAMember => error.to_string(),
         error => index::reason(error).to_owned(),
     })
 }

@@ -1,8 +1,8 @@
 //! Converts the bucket types, buckets and keys of requests.
 
 use cartwheel_core::Key;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::Bucket;
 
 use super::refusal::Refusal;
 use crate::vtag;

@@ -1,6 +1,7 @@
 //! Reads and sets the properties of buckets and bucket types, with Riak's error messages.
 
-use cartwheel_core::membership::{PlanError, Props, TypeError};
+use cartwheel_core::bucket::{Props, TypeError};
+use cartwheel_core::membership::PlanError;
 
 use super::erlang::binary;
 use super::message::{RpbBucketProps, RpbGetBucketResp};

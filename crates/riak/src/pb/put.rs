@@ -20,7 +20,7 @@ use crate::{index, index_entry};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Put {
-    bucket: cartwheel_core::membership::Bucket,
+    bucket: cartwheel_core::bucket::Bucket,
     /// `None`: the node generates the key.
     key: Option<Key>,
     context: Context,

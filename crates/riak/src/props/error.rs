@@ -1,4 +1,4 @@
-use cartwheel_core::membership::PropsError;
+use cartwheel_core::bucket::PropsError;
 use serde_json::{Map, Value, json};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

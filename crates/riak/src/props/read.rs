@@ -1,5 +1,5 @@
 use cartwheel_core::Quorum;
-use cartwheel_core::membership::{Datatype, Props};
+use cartwheel_core::bucket::{Datatype, Props};
 use serde_json::{Map, Value};
 
 use super::error::PropertyError;

@@ -1,4 +1,4 @@
-use cartwheel_core::membership::{EffectiveProps, Props};
+use cartwheel_core::bucket::{EffectiveProps, Props};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Key, Quorum, Status};
 use serde_json::{Map, Value, json};

@@ -1,8 +1,8 @@
 //! Serves objects and data types over protocol buffers.
 
 use bytes::Bytes;
+use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::membership::{Bucket, EffectiveProps};
 
 use super::{Node, read_for_delete};
 use crate::pb::message::{

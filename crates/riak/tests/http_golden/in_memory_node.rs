@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Listing, Scan};
+use cartwheel_core::bucket::{Datatype, EffectiveProps, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::membership::{Cluster, Datatype, EffectiveProps, PlanError, Props};
+use cartwheel_core::listing::{Entry, Listing, ListingError, Scan};
+use cartwheel_core::membership::{Cluster, PlanError};
 use cartwheel_core::replica::{Change, Record, Update, UpdateError, Write, WriteContent};
 use cartwheel_core::ring::{Partition, Ring};
 use cartwheel_core::time::WallTime;
@@ -103,12 +104,12 @@ impl InMemoryNode {
         RequestId(u128::from(self.writes) + 1)
     }
 
-    fn run_listing(&self, listing: Listing) -> Result<Vec<Entry>, CoverageError> {
+    fn run_listing(&self, listing: Listing) -> Result<Vec<Entry>, ListingError> {
         if !self.cluster.has_type(listing.query.bucket_type()) {
-            return Err(CoverageError::NoType);
+            return Err(ListingError::NoType);
         }
         if listing.timeout.is_some_and(|timeout| timeout.is_zero()) {
-            return Err(CoverageError::Timeout);
+            return Err(ListingError::Timeout);
         }
         let Listing { query, after, limit, .. } = listing;
         let partitions: Vec<Partition> = (0..8).map(Partition).collect();

@@ -14,8 +14,8 @@ use super::*;
 use crate::backup::BackupError;
 use crate::database::contains;
 use crate::open::Store;
+use crate::rebuild::{self, RebuildReport};
 use crate::record::encode_with_checksum;
-use crate::salvage::{self, SalvageReport};
 
 const PARTITIONS: u32 = 8;
 const KEYS: u64 = 4_000;
@@ -153,7 +153,7 @@ fn check_that_deleted_values_stay_deleted(is_flushed: bool, damage: impl Fn(&Pat
     damage(&path);
     let open = || Store::open(dir.path(), &identity());
     let opened =
-        open().or_else(|_| Store::salvage(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
+        open().or_else(|_| Store::rebuild(dir.path(), &identity()).and_then(|_| open())).expect("repaired");
     let is_found =
         |n: &u64| opened.engine.read(&key(*n)).expect("readable").is_some_and(|it| it.siblings.is_found());
     assert_eq!(
@@ -204,7 +204,7 @@ fn a_compaction_frees_the_space_of_deleted_values_and_of_their_removals() {
 fn a_damaged_index_is_rebuilt_from_the_records() {
     for keyspace in ["hints", "tombstones"] {
         let (dir, _) = create_damaged_directory(hint_or_tombstone, keyspace, &[33]);
-        let SalvageReport { records, gaps, .. } = Store::salvage(dir.path(), &identity()).expect("salvaged");
+        let RebuildReport { records, gaps, .. } = Store::rebuild(dir.path(), &identity()).expect("rebuilt");
         assert_eq!(records, KEYS);
 
         let opened = Store::open(dir.path(), &identity()).expect("whole again");
@@ -225,10 +225,10 @@ fn a_damaged_index_is_rebuilt_from_the_records() {
 }
 
 #[test]
-fn a_start_completes_an_interrupted_salvage() {
+fn a_start_completes_an_interrupted_rebuild() {
     let (dir, store) = create_damaged_directory(hint_or_tombstone, "records", &[33]);
-    let (records, _) = salvage::make_copy(dir.path()).expect("copied");
-    let kept_as = salvage::set_damaged_aside(dir.path()).expect("renamed");
+    let (records, _) = rebuild::make_copy(dir.path()).expect("copied");
+    let kept_as = rebuild::set_damaged_aside(dir.path()).expect("renamed");
 
     let opened = Store::open(dir.path(), &identity()).expect("the copy is complete");
     assert_ne!(opened.store, store, "it must not pass for the store that it was");
@@ -242,10 +242,10 @@ fn a_start_completes_an_interrupted_salvage() {
 #[test]
 fn a_copy_is_made_again_if_the_damaged_engine_is_still_in_its_place() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
-    let copied = salvage::make_copy(dir.path()).expect("copied");
+    let copied = rebuild::make_copy(dir.path()).expect("copied");
     drop(Store::open(dir.path(), &identity()).expect("a block within a table is not looked at"));
     assert!(!file_names(&dir).contains(&"engine.salvaged".into()), "later writes would be missing in it");
-    let SalvageReport { records, gaps, .. } = Store::salvage(dir.path(), &identity()).expect("salvaged");
+    let RebuildReport { records, gaps, .. } = Store::rebuild(dir.path(), &identity()).expect("rebuilt");
     assert_eq!((records, gaps), copied);
 }
 
@@ -270,11 +270,11 @@ fn a_start_looks_for_damage_that_a_commit_has_met() {
 
 /// A part of a copy could take all the space that other programs need.
 #[test]
-fn a_failed_salvage_leaves_no_part_of_a_copy() {
+fn a_failed_rebuild_leaves_no_part_of_a_copy() {
     let (dir, _) = create_damaged_directory(record, "records", &[33]);
     // The copy cannot take its name.
     std::os::unix::fs::symlink("nowhere", dir.path().join("engine.salvaged")).expect("created");
-    assert!(Store::salvage(dir.path(), &identity()).is_err());
+    assert!(Store::rebuild(dir.path(), &identity()).is_err());
     assert!(!file_names(&dir).contains(&"engine.tmp".into()), "{:?}", file_names(&dir));
 }
 

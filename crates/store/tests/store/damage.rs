@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{Query, Scan, Span};
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::listing::{Query, Scan, Span};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp};
 use cartwheel_core::version::Siblings;
@@ -74,12 +74,12 @@ fn files(dir: &Path, within: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// Starts a node as `cartwheel serve` does: it tries again after a failure, and salvages a damaged engine.
+/// Starts a node as `cartwheel serve` does: it tries again after a failure, and rebuilds a damaged engine.
 fn restart(dir: &Path, held: &BTreeMap<Key, Siblings>) -> Restart {
     for _ in 0..4 {
         let opened = match Store::open(dir, &identity()) {
             Err(OpenError::Blocks { .. }) => {
-                Store::salvage(dir, &identity()).expect("salvaged");
+                Store::rebuild(dir, &identity()).expect("rebuilt");
                 continue;
             }
             opened => opened.expect("the node starts"),

@@ -143,12 +143,12 @@ fn an_engine_without_a_list_of_tables_is_not_treated_as_empty() {
 }
 
 #[test]
-fn a_damaged_engine_can_be_salvaged_although_the_identity_file_is_damaged_too() {
+fn a_damaged_engine_can_be_rebuilt_although_the_identity_file_is_damaged_too() {
     let dir = create_store();
     fs::remove_file(dir.path().join("engine/records/current")).expect("removed");
     fs::write(dir.path().join("identity"), "").expect("written");
     assert!(matches!(open_error(dir.path(), &identity()), OpenError::Blocks { .. }));
-    Store::salvage(dir.path(), &identity()).expect("salvaged");
+    Store::rebuild(dir.path(), &identity()).expect("rebuilt");
     drop(open(dir.path()));
 }
 

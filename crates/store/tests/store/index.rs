@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{Entry, EntryPage, OneValueBuckets, Query, Scan, Span};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, EntryPage, OneValueBuckets, Query, Scan, Span};
 use cartwheel_core::replica::Update;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageOp};

@@ -87,12 +87,12 @@ fn a_page_is_limited_in_bytes_but_has_at_least_one_record() {
 fn records_with_hints_are_in_no_page() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
-    let owed = key("owed");
-    store.apply(&owed, put_with_hint(1, "milk", Some(HOME))).unwrap().unwrap();
-    let partition = owed.token().partition(PARTITIONS).0;
+    let hinted = key("hinted");
+    store.apply(&hinted, put_with_hint(1, "milk", Some(HOME))).unwrap().unwrap();
+    let partition = hinted.token().partition(PARTITIONS).0;
     assert_eq!(store.read_pages(10, scan(partition)), (vec![], 1));
-    store.apply(&owed, Update::Redirect { home: HOME, to: vec![] }).unwrap().unwrap();
-    assert_eq!(store.read_pages(10, scan(partition)).0, [owed]);
+    store.apply(&hinted, Update::Redirect { home: HOME, to: vec![] }).unwrap().unwrap();
+    assert_eq!(store.read_pages(10, scan(partition)).0, [hinted]);
 }
 
 #[test]
@@ -123,21 +123,21 @@ fn names_contain_the_digest_and_whether_there_are_hints() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
     let held = store.apply(&key("held"), put(1, "milk")).unwrap().unwrap().siblings.digest();
-    let owed =
-        store.apply(&key("owed"), put_with_hint(2, "milk", Some(HOME))).unwrap().unwrap().siblings.digest();
-    let keys = vec![key("owed"), key("nothing"), key("held")];
+    let hinted =
+        store.apply(&key("hinted"), put_with_hint(2, "milk", Some(HOME))).unwrap().unwrap().siblings.digest();
+    let keys = vec![key("hinted"), key("nothing"), key("held")];
     let StorageCompletion::Names { result, .. } = store.execute(StorageOp::Names { keys }) else {
         panic!("no names")
     };
     let name = |digest, is_owed| RecordSummary { digest, is_owed };
-    assert_eq!(result, Ok(vec![name(Some(owed), true), name(None, false), name(Some(held), false)]));
+    assert_eq!(result, Ok(vec![name(Some(hinted), true), name(None, false), name(Some(held), false)]));
 }
 
 #[test]
 fn partition_stats_count_the_records_of_each_partition() {
     let dir = TempDir::new().expect("a directory");
     let store = start_with_records(&dir, "milk");
-    store.apply(&key("owed"), put_with_hint(99, "milk", Some(HOME))).unwrap().unwrap();
+    store.apply(&key("hinted"), put_with_hint(99, "milk", Some(HOME))).unwrap().unwrap();
     let handle = store.into_handle();
     let inspector = handle.inspector();
     let partition_stats = inspector.partition_stats().expect("readable");

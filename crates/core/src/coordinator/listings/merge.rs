@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use crate::coverage::{ENTRIES_PER_PAGE_MAX, Entry, PAGE_BYTES_MAX};
+use crate::listing::{ENTRIES_PER_PAGE_MAX, Entry, PAGE_BYTES_MAX};
 
 /// The entries of one stream that were not merged yet.
 #[derive(Debug, Default)]

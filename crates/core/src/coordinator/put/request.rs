@@ -56,12 +56,12 @@ impl PutRequest {
     }
 
     /// Returns the update that issues the dot, within the limits for the size of a key. `made` is the dot of an earlier
-    /// attempt, and `owed` the home for which this node stores a hint.
+    /// attempt, and `hint_home` the home for which this node stores a hint.
     pub(super) fn update(
         &self,
         cx: &mut Cx,
         made: Option<Dot>,
-        owed: Option<NodeId>,
+        hint_home: Option<NodeId>,
         policy: Policy,
     ) -> Update {
         let coordinate = Update::Coordinate {
@@ -70,7 +70,7 @@ impl PutRequest {
             mint: cx.mint_actor(),
             continuous_since: cx.env.continuous_since(),
             past_entries_max: past_entries_max(cx, &self.key, &self.write.value),
-            owed,
+            owed: hint_home,
             policy,
             flaw: cx.env.config.flaw,
         };

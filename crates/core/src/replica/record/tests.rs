@@ -14,14 +14,14 @@ fn actor(sequence: u64) -> Actor {
 #[test]
 fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
     let elsewhere = put(1, Context::default(), 1).apply(None).unwrap().0.unwrap().siblings;
-    let salvage =
+    let rebuild =
         |siblings: &Siblings| Update::Salvage { siblings: siblings.clone(), policy: Policy::KeepSiblings };
-    let rebuilt = salvage(&elsewhere).apply(None).unwrap().0.unwrap();
+    let rebuilt = rebuild(&elsewhere).apply(None).unwrap().0.unwrap();
     assert_eq!((&rebuilt.siblings, rebuilt.last_dot, rebuilt.hints.len()), (&elsewhere, None, 0));
-    assert_eq!(salvage(&Siblings::default()).apply(None).unwrap().0, None, "nobody holds anything");
+    assert_eq!(rebuild(&Siblings::default()).apply(None).unwrap().0, None, "nobody holds anything");
     // The record was already rebuilt, and has a new write since then. A second rebuild does not lose that write.
     let written = put(2, Context::default(), 2).apply(Some(&rebuilt)).unwrap().0.unwrap();
-    assert_eq!(salvage(&elsewhere).apply(Some(&written)).unwrap().0, Some(written));
+    assert_eq!(rebuild(&elsewhere).apply(Some(&written)).unwrap().0, Some(written));
 }
 
 fn put(request: u128, context: Context, mint: u64) -> Update {

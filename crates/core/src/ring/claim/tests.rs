@@ -207,7 +207,7 @@ fn homes_move_only_if_a_node_is_more_than_one_partition_off_its_share() {
 #[expect(deprecated)]
 fn the_owners_of_earlier_releases_are_the_first_homes() {
     let nodes = equal_nodes(0..5);
-    assert_eq!(super::claim(&[], &nodes, 16, 3), first_homes(&claim_homes(&[], &nodes, 16, 3), 16));
+    assert_eq!(crate::ring::claim(&[], &nodes, 16, 3), first_homes(&claim_homes(&[], &nodes, 16, 3), 16));
 }
 
 #[test]

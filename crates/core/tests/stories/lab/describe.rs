@@ -1,7 +1,7 @@
 //! Describes messages and states in the words of the scripts.
 
 use super::{ClientReply, Event, Message, values};
-use cartwheel_core::coverage::CoverageMessage;
+use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::membership::{Cluster, MemberStatus};
 use cartwheel_core::message::{ForwardMessage, ReapMessage, ReplicaMessage};
 
@@ -71,10 +71,10 @@ pub fn message(from: u64, to: u64, message: &Message, lost: bool) -> Option<Stri
         Message::AntiEntropy(_) | Message::Membership(_) | Message::Swim(_) | Message::Liveness(_) => {
             return None;
         }
-        Message::Coverage(CoverageMessage::Ask { scan, .. }) => {
+        Message::Coverage(ListingMessage::Ask { scan, .. }) => {
             format!("what do you hold of {} partitions?", scan.partitions.len())
         }
-        Message::Coverage(CoverageMessage::Answer { result, .. }) => match result {
+        Message::Coverage(ListingMessage::Answer { result, .. }) => match result {
             Ok(found) => format!("found {}", found.entries.len()),
             Err(refusal) => format!("{refusal:?}"),
         },

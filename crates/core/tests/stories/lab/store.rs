@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
-use cartwheel_core::coverage::{EntryPage, Scan};
+use cartwheel_core::listing::{EntryPage, Scan};
 use cartwheel_core::replica::Record;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{

@@ -3,7 +3,7 @@
 //! The versions keep their dots. A dot contains the random id of its store, so those of another cluster are never mistaken for
 //! writes of this one. An import is therefore like a replica that returns: it replaces only what its writers had read.
 
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::version::{Policy, SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;

@@ -1,8 +1,9 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::Config;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Bucket, Cluster};
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::ring::Ring;
 
 use super::super::hash_password;

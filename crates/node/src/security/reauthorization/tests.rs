@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{Entry, Part};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Entry, Part};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{RpbListKeysReq, RpbListKeysResp};
 use prost::Message;
@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::super::in_process::{Node, Outcome, http, users};
 use super::super::policy::{Grantee, Permission, Policy, Scope};
-use crate::server::{ListingRequest, NodeRequest};
+use crate::server::{ListingCall, NodeRequest};
 
 fn part(key: &'static str, is_last: bool) -> Part {
     Part { entries: vec![Entry { term: Bytes::new(), key: key.into() }], is_last }
@@ -41,19 +41,19 @@ async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
         match node.node_requests.recv().await.expect("the test asks") {
-            NodeRequest::List(ListingRequest::Begin(_, id_sender, parts)) => {
+            NodeRequest::List(ListingCall::Begin(_, id_sender, parts)) => {
                 id_sender.send(CallId(1)).expect("it waits");
                 parts.send(Ok(part("first", false))).await.expect("it waits");
                 part_sender = Some(parts);
             }
-            NodeRequest::List(ListingRequest::Next(_)) => {
+            NodeRequest::List(ListingCall::Next(_)) => {
                 node.set_policy(after);
                 let part_sender = part_sender.take().expect("begun");
                 part_sender.send(Ok(part("second", true))).await.expect("it waits");
                 return;
             }
             // The listing was cut off.
-            NodeRequest::List(ListingRequest::Cancel(_)) => {}
+            NodeRequest::List(ListingCall::Cancel(_)) => {}
             _ => panic!("nothing else is asked"),
         }
     }

@@ -257,7 +257,7 @@ fn scope(place: &str) -> Scope {
     match place.split_once('/') {
         None if place.is_empty() => Scope::Any,
         None => Scope::Type(place.into()),
-        Some((bucket_type, name)) => Scope::Bucket(cartwheel_core::membership::Bucket {
+        Some((bucket_type, name)) => Scope::Bucket(cartwheel_core::bucket::Bucket {
             bucket_type: bucket_type.into(),
             name: name.into(),
         }),

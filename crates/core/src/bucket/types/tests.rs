@@ -6,10 +6,9 @@ use quickcheck::{Arbitrary, Gen};
 
 use super::*;
 use crate::boundary::Quorum;
+use crate::bucket::{EffectiveProps, OTHERS_BYTES_MAX, UnknownProps};
 use crate::config::Config;
-use crate::membership::{
-    EffectiveProps, METADATA_ENTRIES_MAX, MetadataError, MetadataValue, OTHERS_BYTES_MAX, UnknownProps,
-};
+use crate::membership::{METADATA_ENTRIES_MAX, MetadataError, MetadataValue};
 use crate::ring::Ring;
 use crate::version::Policy;
 

@@ -10,13 +10,12 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::RangeInclusive;
 
-use super::cluster::Cluster;
-use super::register::Register;
 use super::types::Datatype;
 use super::unknown_props::{OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_MAX, UnknownProps};
 use crate::boundary::Quorum;
 use crate::id::NodeId;
 use crate::key::Key;
+use crate::membership::{Cluster, Register};
 use crate::version::Policy;
 
 /// The maximum number of buckets with properties. Each side of a network partition applies the limit separately.
@@ -475,7 +474,7 @@ impl Cluster {
     }
 
     /// Keeps a bucket's properties in `own` if those in this state have the same count. Only a planted bug does this.
-    pub(super) fn keep_own_props_on_tie(&mut self, own: &Self) {
+    pub(crate) fn keep_own_props_on_tie(&mut self, own: &Self) {
         for (bucket, ours) in &own.props {
             if let Some(register) = self.props.get_mut(bucket)
                 && register.count == ours.count
@@ -487,7 +486,7 @@ impl Cluster {
 
     /// Returns the buckets for which last-write-wins was turned on since `before`. A bucket with an empty name stands
     /// for all buckets of its type.
-    pub(super) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {
+    pub(crate) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {
         let is_last_write_wins =
             |props: Option<&Props>| props.is_some_and(|props| props.last_write_wins == Some(true));
         let own = |cluster: &'a Self, bucket| cluster.props.get(bucket).map(|register| &register.value);

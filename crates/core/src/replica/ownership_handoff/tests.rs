@@ -25,7 +25,11 @@ fn foreign_records(node: &TestNode, count: usize) -> (Partition, Vec<StoredRecor
 }
 
 /// Returns the key after which the scan starts, and the maximum number of records.
-fn begin_pass(node: &mut TestNode, handoff: &mut Handoff, partition: Partition) -> (Option<Key>, u32) {
+fn begin_pass(
+    node: &mut TestNode,
+    handoff: &mut OwnershipHandoff,
+    partition: Partition,
+) -> (Option<Key>, u32) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));
     take_scan(node, partition).expect("a scan")
@@ -44,7 +48,7 @@ fn take_scan(node: &mut TestNode, partition: Partition) -> Option<(Option<Key>, 
 /// Lets the disk return a page. It returns the requests that n1 then sends.
 fn receive_page(
     node: &mut TestNode,
-    handoff: &mut Handoff,
+    handoff: &mut OwnershipHandoff,
     partition: Partition,
     records: &[StoredRecord],
     next: Option<Key>,
@@ -56,7 +60,7 @@ fn receive_page(
 
 fn reply(
     node: &mut TestNode,
-    handoff: &mut Handoff,
+    handoff: &mut OwnershipHandoff,
     (from, op): Request,
     result: Result<(), ReplicaError>,
 ) -> bool {
@@ -71,8 +75,8 @@ fn reply(
 fn request_confirmations(
     node: &mut TestNode,
     count: usize,
-) -> (Handoff, Partition, Vec<StoredRecord>, Vec<Request>) {
-    let mut handoff = Handoff::default();
+) -> (OwnershipHandoff, Partition, Vec<StoredRecord>, Vec<Request>) {
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(node, count);
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(node, &mut handoff, partition);
@@ -92,7 +96,7 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
         .map(Partition)
         .filter(|partition| !ring.is_home_of(ME, *partition, 3))
         .collect();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     assert!(handoff.is_idle());
     node.run(|cx| handoff.check_all(cx));
     assert_eq!((handoff.is_idle(), node.next_timer()), (false, Some(INTERVAL)));
@@ -118,7 +122,7 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
 #[test]
 fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let (key, siblings) = records[0].clone();
     let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
@@ -139,7 +143,7 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
 #[test]
 fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_ring_change() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let (key, siblings) = records[0].clone();
     let merge = Update::Merge { siblings, owed: None, policy: Policy::KeepSiblings };
@@ -153,7 +157,11 @@ fn a_partition_whose_first_write_still_waits_for_the_disk_is_checked_after_a_rin
     begin_pass(&mut node, &mut handoff, partition);
 }
 
-fn list_partitions(node: &mut TestNode, handoff: &mut Handoff, held: Result<Vec<Partition>, StorageError>) {
+fn list_partitions(
+    node: &mut TestNode,
+    handoff: &mut OwnershipHandoff,
+    held: Result<Vec<Partition>, StorageError>,
+) {
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));
     assert_eq!((node.take_storage_ops(), node.next_timer()), (vec![StorageOp::Occupied], None));
@@ -167,7 +175,7 @@ fn only_partitions_with_records_that_belong_to_other_nodes_are_checked() {
     let ring = node.env.cluster.ring.clone();
     let (own, others): (Vec<Partition>, Vec<Partition>) =
         (0..ring.partitions()).map(Partition).partition(|partition| ring.is_home_of(ME, *partition, 3));
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.check_all(cx));
     list_partitions(&mut node, &mut handoff, Ok(vec![own[0], others[1]]));
     assert_eq!(handoff.open(), 1);
@@ -177,7 +185,7 @@ fn only_partitions_with_records_that_belong_to_other_nodes_are_checked() {
 #[test]
 fn the_partition_list_is_requested_again_if_the_ring_changes_before_the_reply() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.check_all(cx));
     assert_eq!(node.take_timer(), Timer::Handoff);
     node.run(|cx| handoff.on_timer(cx));
@@ -270,7 +278,7 @@ fn a_record_that_could_not_be_moved_is_tried_again() {
 #[test]
 fn a_pass_goes_page_by_page() {
     let mut node = TestNode::with(|config| config.handoff_batch_max = 1);
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 2);
     node.run(|cx| handoff.schedule_check(cx, partition));
     assert_eq!(begin_pass(&mut node, &mut handoff, partition), (None, 1));
@@ -288,7 +296,7 @@ fn a_pass_goes_page_by_page() {
 #[test]
 fn a_page_waits_until_the_background_budget_is_refilled() {
     let mut node = TestNode::with(|config| config.handoff_batch_max = 1);
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let first = records[0].0.clone();
     node.run(|cx| handoff.schedule_check(cx, partition));
@@ -304,7 +312,7 @@ fn a_page_waits_until_the_background_budget_is_refilled() {
 #[test]
 fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_requests() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let first = records[0].0.clone();
     node.run(|cx| handoff.schedule_check(cx, partition));
@@ -319,7 +327,7 @@ fn a_pass_pauses_three_times_as_long_as_its_last_page_took_while_clients_send_re
 #[test]
 fn a_removed_node_stops_handing_off_and_keeps_its_count() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff { records_given: 7, ..Handoff::default() };
+    let mut handoff = OwnershipHandoff { records_given: 7, ..OwnershipHandoff::default() };
     let (partition, _) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
     node.set_status(ME, MemberStatus::Removed);
@@ -332,7 +340,7 @@ fn a_removed_node_stops_handing_off_and_keeps_its_count() {
 #[test]
 fn a_late_deletion_does_not_end_a_pass_that_waits_for_its_page() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, _) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
@@ -345,7 +353,7 @@ fn a_late_deletion_does_not_end_a_pass_that_waits_for_its_page() {
 #[test]
 fn large_records_use_up_the_background_budget() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     let records = [(records[0].0.clone(), state(1, data(8 << 20)))];
     node.run(|cx| handoff.schedule_check(cx, partition));
@@ -372,7 +380,7 @@ fn a_pass_without_replies_is_repeated() {
 #[test]
 fn no_pass_begins_while_the_disk_is_busy() {
     let mut node = TestNode::with(|config| config.storage_inflight_max = 1);
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, _) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
     let ticket = node.env.pending_storage.issue(Waiter::Ignored, None);
@@ -386,7 +394,7 @@ fn no_pass_begins_while_the_disk_is_busy() {
 #[test]
 fn a_page_that_failed_or_is_for_another_partition_or_an_older_ring_sends_no_requests() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     let (partition, records) = foreign_records(&node, 1);
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
@@ -428,7 +436,7 @@ fn a_new_home_keeps_its_records_during_a_ring_change() {
         cluster.ring = cluster.ring.moving_to(owners);
         assert_eq!(cluster.ring.phase(), Some(Phase::Copying));
     });
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
     assert_eq!(receive_page(&mut node, &mut handoff, partition, &records, None), []);
@@ -438,7 +446,7 @@ fn a_new_home_keeps_its_records_during_a_ring_change() {
 #[test]
 fn two_partitions_that_need_a_check_share_one_timer() {
     let mut node = TestNode::new();
-    let mut handoff = Handoff::default();
+    let mut handoff = OwnershipHandoff::default();
     node.run(|cx| handoff.schedule_check(cx, Partition(1)));
     node.advance(INTERVAL / 2);
     node.run(|cx| handoff.schedule_check(cx, Partition(2)));

@@ -1,4 +1,4 @@
-//! Salvages an engine whose tables of records cannot be opened: copies everything that can be read to a new engine.
+//! Rebuilds an engine whose tables of records cannot be opened: copies everything that can be read to a new engine.
 //!
 //! Nothing shows which keys a lost table held, so the whole store counts as a gap, and the next start [repairs](crate::repair)
 //! it. The damaged engine is kept, so that it can be examined.
@@ -13,7 +13,7 @@ use crate::identity::Identity;
 use crate::open::{Store, take_over};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SalvageReport {
+pub struct RebuildReport {
     pub records: u64,
     /// The number of places at which records may be missing: lists of tables, and ranges of keys in a table.
     pub gaps: u64,
@@ -25,12 +25,12 @@ impl Store {
     /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that contains
     /// everything that can still be read. No process may have the directory open. The next [`open`](Self::open) treats
     /// the directory as one that has lost data. After an error, the damaged engine is still in its place.
-    pub fn salvage(dir: &Path, identity: &Identity) -> Result<SalvageReport, OpenError> {
+    pub fn rebuild(dir: &Path, identity: &Identity) -> Result<RebuildReport, OpenError> {
         let (_lock, _) = take_over(dir, identity)?;
         let (records, gaps) = make_copy(dir)?;
         let kept_as = set_damaged_aside(dir)?;
         install_copy(dir)?;
-        Ok(SalvageReport { records, gaps, kept_as })
+        Ok(RebuildReport { records, gaps, kept_as })
     }
 }
 
@@ -39,8 +39,8 @@ fn copy_directory(dir: &Path) -> PathBuf {
     dir.join("engine.salvaged")
 }
 
-/// Handles a salvage that a crash has interrupted. If the damaged engine is already set aside, this installs the copy.
-/// Otherwise, it removes the copy: the damaged engine may get new writes, and the next salvage copies it again.
+/// Handles a rebuild that a crash has interrupted. If the damaged engine is already set aside, this installs the copy.
+/// Otherwise, it removes the copy: the damaged engine may get new writes, and the next rebuild copies it again.
 pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
     let copy = copy_directory(dir);
     match (copy.exists(), engine::exists(dir)?) {

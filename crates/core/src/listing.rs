@@ -29,10 +29,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 
-#[expect(deprecated, reason = "programs for earlier releases use the old name")]
-pub use crate::former_names::Found;
+use crate::bucket::Bucket;
 use crate::id::{CallId, OpId};
-use crate::membership::Bucket;
 use crate::order::compare_bytes;
 use crate::ring::Partition;
 use crate::time::WallTime;
@@ -159,15 +157,15 @@ pub struct EntryPage {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct CoverageRequest {
+pub struct ListingRequest {
     pub call: CallId,
-    pub op: CoverageOp,
+    pub op: ListingOp,
 }
 
 /// An operation on a listing. The client takes the listing part by part. The node looks for the next part only when
 /// the client asks for it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum CoverageOp {
+pub enum ListingOp {
     Begin(Box<Listing>),
     Next,
     Cancel,
@@ -186,9 +184,9 @@ pub struct Listing {
 
 /// A part of a listing, or an error. The listing ends with its last part, or with an error.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct CoverageReply {
+pub struct ListingReply {
     pub call: CallId,
-    pub result: Result<Part, CoverageError>,
+    pub result: Result<Part, ListingError>,
 }
 
 /// The next entries of a listing, in order. They follow those of all earlier parts.
@@ -201,7 +199,7 @@ pub struct Part {
 
 /// The reason why a listing ended early. The parts that were returned before are valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum CoverageError {
+pub enum ListingError {
     /// No home of some partition answers. Riak calls this error `insufficient_vnodes_available`.
     Uncovered { partition: Partition },
     /// [`Listing::timeout`] covers all parts together.
@@ -214,7 +212,7 @@ pub enum CoverageError {
     NoType,
 }
 
-impl core::fmt::Display for CoverageError {
+impl core::fmt::Display for ListingError {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
             Self::Uncovered { partition } => {
@@ -230,11 +228,11 @@ impl core::fmt::Display for CoverageError {
     }
 }
 
-impl core::error::Error for CoverageError {}
+impl core::error::Error for ListingError {}
 
 /// The coordinator of a listing chooses `op`, and the reply repeats it. The keys in question have `n` homes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum CoverageMessage {
+pub enum ListingMessage {
     Ask { op: OpId, n: u8, scan: Box<Scan> },
     Answer { op: OpId, result: Result<EntryPage, Refusal> },
 }

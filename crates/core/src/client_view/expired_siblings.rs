@@ -1,11 +1,11 @@
 //! Hides the tombstones of expired values beside values that live on. No client has deleted anything, so there is no conflict
 //! to resolve.
 
-use cartwheel_core::Answer;
-use cartwheel_core::version::{Siblings, Version};
+use crate::Answer;
+use crate::version::{Siblings, Version};
 
 /// The context for the client's next write stays the same.
-pub(crate) fn without_expired_siblings(answer: Answer) -> Answer {
+pub(super) fn without_expired_siblings(answer: Answer) -> Answer {
     let versions = answer.siblings.versions();
     if !answer.siblings.is_found() || !versions.iter().any(Version::has_expired) {
         return answer;

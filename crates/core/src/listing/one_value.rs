@@ -1,7 +1,8 @@
 use alloc::vec::Vec;
 
 use super::Query;
-use crate::membership::{Bucket, Cluster, EffectiveProps};
+use crate::bucket::{Bucket, EffectiveProps};
+use crate::membership::Cluster;
 use crate::version::Policy;
 
 /// The buckets of a type in which a get returns only the latest version of a key. A listing must find what a get finds,

@@ -1,11 +1,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cartwheel_core::coverage::{
-    CoverageError, CoverageMessage, CoverageOp, Entry, Listing, Query, Scan, Span,
-};
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::OpId;
-use cartwheel_core::membership::{Bucket, Props};
+use cartwheel_core::listing::{Entry, Listing, ListingError, ListingMessage, ListingOp, Query, Scan, Span};
 use cartwheel_core::message::Message;
 use cartwheel_core::ring::Partition;
 use cartwheel_core::version::Value;
@@ -153,7 +151,7 @@ fn homes_that_fail_one_after_the_other_do_not_end_a_listing() {
                     cluster.cut = answered;
                 }
                 cluster.log.clear();
-                cluster.continue_listing(1, call, CoverageOp::Next);
+                cluster.continue_listing(1, call, ListingOp::Next);
             }
         }
     }
@@ -184,7 +182,7 @@ fn a_listing_fails_if_no_home_of_a_partition_answers() {
     cluster.cut.extend([2, 3, 4]);
     let call = cluster.list(1, keys_of("carts"));
     let error = cluster.collect_listing(1, call).unwrap_err();
-    assert!(matches!(error, CoverageError::Uncovered { .. }), "{error:?}");
+    assert!(matches!(error, ListingError::Uncovered { .. }), "{error:?}");
     assert_eq!(cluster.listings(1), 0);
     // The nodes are suspected by now, so the next listing does not wait for them.
     cluster.advance(LONG);
@@ -302,10 +300,10 @@ fn a_listing_times_out_even_if_the_client_takes_no_more_parts() {
     let listing = Listing { timeout: Some(Duration::from_millis(500)), ..keys_of("carts") };
     let call = cluster.list(1, listing.clone());
     cluster.advance(LONG);
-    assert_eq!(cluster.parts[&call].last(), Some(&Err(CoverageError::Timeout)));
+    assert_eq!(cluster.parts[&call].last(), Some(&Err(ListingError::Timeout)));
     cluster.cut.extend([2, 3, 4, 5]);
     let call = cluster.list(1, listing);
-    assert_eq!(cluster.collect_listing(1, call), Err(CoverageError::Timeout));
+    assert_eq!(cluster.collect_listing(1, call), Err(ListingError::Timeout));
     assert_eq!(cluster.listings(1), 0);
 }
 
@@ -316,7 +314,7 @@ fn a_cancelled_listing_leaves_no_state() {
     cluster.cut.extend([2, 3, 4, 5]);
     let call = cluster.list(1, keys_of("carts"));
     assert_eq!(cluster.listings(1), 1);
-    cluster.continue_listing(1, call, CoverageOp::Cancel);
+    cluster.continue_listing(1, call, ListingOp::Cancel);
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!((cluster.listings(1), cluster.parts.get(&call)), (0, None));
@@ -328,7 +326,7 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     let partitions: Vec<Partition> = (0..65).map(Partition).collect();
     let query = Query::Buckets { bucket_type: "default".into() };
     let scan = Box::new(Scan::new(query, partitions.into(), None, 10));
-    cluster.deliver(2, 1, Message::Coverage(CoverageMessage::Ask { op: OpId(1), n: 3, scan }));
+    cluster.deliver(2, 1, Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan }));
     let line = cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("it refuses");
     assert!(line.contains("Partition(64)"), "of a ring of 64: {line}");
 }

@@ -3,14 +3,15 @@
 //! If a node does not answer, the client repeats a write at another node under the same request id. If the first node has
 //! executed the write after all, two equal siblings remain. A client gets only one of them, with a context that covers both.
 
-use std::collections::BTreeMap;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
-use cartwheel_core::Answer;
-use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Siblings, Value, Version};
+use crate::Answer;
+use crate::id::RequestId;
+use crate::version::{Siblings, Value, Version};
 
 /// The context for the client's next write stays the same.
-pub(crate) fn without_copies(answer: Answer) -> Answer {
+pub(super) fn without_copies(answer: Answer) -> Answer {
     let versions = answer.siblings.versions();
     if versions.len() < 2 {
         return answer;
@@ -31,9 +32,11 @@ pub(crate) fn without_copies(answer: Answer) -> Answer {
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::id::{NodeId, StoreId};
-    use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Actor, Dot, Expiry, Policy, VersionVector};
+    use alloc::vec;
+
+    use crate::id::{NodeId, StoreId};
+    use crate::time::WallTime;
+    use crate::version::{Actor, Dot, Expiry, Policy, VersionVector};
 
     use super::*;
 

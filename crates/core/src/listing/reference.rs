@@ -53,7 +53,7 @@ impl Scan {
 
     fn entries(&self, key: &Key, siblings: &Siblings, indexer: Indexer) -> Vec<Entry> {
         let copy = Bytes::copy_from_slice;
-        let is_of = |bucket: &crate::membership::Bucket| {
+        let is_of = |bucket: &crate::bucket::Bucket| {
             (key.bucket_type(), key.bucket()) == (&bucket.bucket_type[..], &bucket.name[..])
         };
         match &self.query {

@@ -12,12 +12,11 @@
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::cluster::Cluster;
 use super::props::{Bucket, PROPS_NAME_BYTES_MAX, Props, PropsError};
-use super::register::Register;
 use super::unknown_props::OTHERS_BYTES_OF_ALL_MAX;
 use crate::id::NodeId;
 use crate::key::Key;
+use crate::membership::{Cluster, Register};
 
 /// The maximum number of bucket types in a cluster. Each side of a network partition applies the limit separately.
 /// Afterwards the cluster keeps the types of both sides, even if there are more than this.
@@ -61,7 +60,7 @@ pub struct BucketType {
 }
 
 impl BucketType {
-    pub(super) fn merge(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         self.is_active |= other.is_active;
         self.props.merge(&other.props);
     }

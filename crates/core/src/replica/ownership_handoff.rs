@@ -1,4 +1,4 @@
-//! In a handoff, a node that stores records of keys of which it is not a home moves these records to the homes.
+//! In an ownership handoff, a node that stores records of keys of which it is not a home moves these records to the homes.
 //! The paper's hinted handoff is something else, and ends in `hint_delivery.rs`.
 //!
 //! A node can have such records because the ring has changed, because another commit superseded a ring change, or
@@ -35,7 +35,7 @@ use crate::time::Instant;
 use crate::version::Siblings;
 
 #[derive(Debug, Default)]
-pub(crate) struct Handoff {
+pub(crate) struct OwnershipHandoff {
     partition_list: PartitionList,
     /// Partitions that may have records which belong to other nodes.
     unchecked: BTreeSet<Partition>,
@@ -79,7 +79,7 @@ struct RecordTransfer {
     unconfirmed: BTreeSet<NodeId>,
 }
 
-impl Handoff {
+impl OwnershipHandoff {
     /// Schedules a check of all partitions. After a start or a ring change, any record may belong to other nodes.
     pub fn check_all(&mut self, cx: &mut Cx) {
         self.partition_list = PartitionList::Outdated;

@@ -1,15 +1,17 @@
 //! Merges the concurrent versions of a data type, for clients that read its key as a plain object. These clients cannot
 //! reconcile the versions, so they must not get them as siblings.
 
-use cartwheel_core::Answer;
-use cartwheel_core::datatype::{Kind, MergedValue};
-use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
+use alloc::vec::Vec;
+
+use crate::Answer;
+use crate::datatype::{Kind, MergedValue};
+use crate::id::RequestId;
+use crate::version::{Actor, Dot, Siblings, Value, Version, VersionVector};
 
 /// Returns `answer` with at most one version of each kind of data type. That version includes the effect of concurrent
 /// deletes. Plain values remain siblings. The context for the client's next write stays the same. If `request` has written one
 /// of the versions, the merged one has its ID too, so that the client's repeated request is recognized.
-pub(crate) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answer {
+pub(super) fn with_merged_data_types(answer: Answer, request: RequestId) -> Answer {
     let versions = answer.siblings.versions();
     let is_plain = |version: &&Version| matches!(version.value, Value::Data(_));
     let mut kinds: Vec<Kind> = versions.iter().filter_map(kind_of).collect();
@@ -48,10 +50,13 @@ fn merged_version(siblings: &Siblings, kind: Kind, asking: RequestId) -> Option<
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::datatype::{DataType, Mutation, Op, State};
-    use cartwheel_core::id::{NodeId, StoreId};
-    use cartwheel_core::time::WallTime;
-    use cartwheel_core::version::{Expiry, Policy};
+    use alloc::string::String;
+    use alloc::{format, vec};
+
+    use crate::datatype::{DataType, Mutation, Op, State};
+    use crate::id::{NodeId, StoreId};
+    use crate::time::WallTime;
+    use crate::version::{Expiry, Policy};
 
     use super::*;
 
@@ -103,7 +108,7 @@ mod tests {
         let (three, three_dots) = shown(&[milk.clone(), eggs, rice]);
         assert_eq!(three, [r#"{b"eggs", b"milk", b"rice"}"#]);
         assert_ne!(two_dots, three_dots, "the ETag changes with the value");
-        assert_eq!(shown(std::slice::from_ref(&milk)).1, [milk.dot]);
+        assert_eq!(shown(core::slice::from_ref(&milk)).1, [milk.dot]);
         let deleted = version(4, |_| Value::Tombstone);
         assert_eq!(shown(&[milk, deleted]).0, [r#"{b"milk"}"#]);
     }

@@ -1,0 +1,14 @@
+//! Defines buckets, their types and their properties. They are part of the cluster's state, which gossip spreads.
+
+mod props;
+mod types;
+mod unknown_props;
+
+pub use props::{
+    Bucket, EffectiveProps, HLL_PRECISION_DEFAULT, HLL_PRECISIONS, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX,
+    Props, PropsError,
+};
+pub use types::{BucketType, Datatype, TYPES_MAX, TypeError};
+pub use unknown_props::{
+    OTHER_NAME_BYTES_MAX, OTHERS_BYTES_MAX, OTHERS_BYTES_OF_ALL_MAX, OTHERS_MAX, UnknownProps,
+};

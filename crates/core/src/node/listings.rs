@@ -1,0 +1,43 @@
+//! Passes the requests and messages of listings to the coordinator or to the replica's part.
+
+use super::Machines;
+use crate::boundary::Output;
+use crate::coordinator::LocalScan;
+use crate::cx::Cx;
+use crate::id::NodeId;
+use crate::listing::{ListingError, ListingMessage, ListingOp, ListingReply, ListingRequest, Query};
+
+impl Machines {
+    pub(super) fn on_listing(&mut self, cx: &mut Cx, ListingRequest { call, op }: ListingRequest) {
+        match op {
+            ListingOp::Begin(listing) => match self.check_listing(cx, &listing.query) {
+                Ok(()) => self.listings.begin(cx, call, *listing),
+                Err(error) => cx.out.push(Output::Coverage(ListingReply { call, result: Err(error) })),
+            },
+            ListingOp::Next => self.listings.next(cx, call),
+            ListingOp::Cancel => self.listings.cancel(cx, call),
+        }
+    }
+
+    fn check_listing(&self, cx: &Cx, query: &Query) -> Result<(), ListingError> {
+        if !self.gossip.serves(cx.env) {
+            Err(ListingError::NotAMember)
+        } else if !cx.env.cluster.has_type(query.bucket_type()) {
+            Err(ListingError::NoType)
+        } else if cx.storage_has_room() {
+            Ok(())
+        } else {
+            Err(ListingError::Overloaded { limit: cx.env.config.storage_inflight_max })
+        }
+    }
+
+    pub(super) fn on_listing_message(&mut self, cx: &mut Cx, from: NodeId, message: ListingMessage) {
+        match message {
+            ListingMessage::Ask { op, n, scan } => {
+                let takes_part = self.gossip.is_ready() && self.gossip.has_compared_with(cx, from);
+                LocalScan::on_ask(cx, from, op, n, scan, takes_part);
+            }
+            ListingMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),
+        }
+    }
+}
