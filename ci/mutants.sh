@@ -36,7 +36,7 @@ else
 fi
 core=crates/core/src
 case $what in
-  protocol) chosen=(-f "$core/coordinator/quorum.rs" -f "$core/version/siblings.rs" -f "$core/replica/{hint_delivery,handoff,reap}.rs") ;;
+  protocol) chosen=(-f "$core/coordinator/quorum.rs" -f "$core/version/siblings.rs" -f "$core/replica/{hint_delivery,ownership_handoff,reap}.rs") ;;
   claim) chosen=(-f "$core/ring/claim.rs") ;;
 esac
 options=("$@")
@@ -79,7 +79,7 @@ if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
   # These tests are slow, and are about other code.
-  slow=(ring::claim membership:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
+  slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised"
 fi

@@ -7,7 +7,8 @@ use std::io;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use http::header::HOST;
+use http::header::{CONTENT_TYPE, HOST};
+use http::request::Builder;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -58,7 +59,27 @@ impl Connection {
 
 /// Opens a new connection for the request.
 pub async fn get(node: SocketAddr, path: &str, body_bytes_max: usize) -> io::Result<Response<Bytes>> {
-    let request = Request::get(path).header(HOST, node.to_string()).body(Bytes::new());
+    send_once(node, Request::get(path), Bytes::new(), body_bytes_max).await
+}
+
+/// Opens a new connection for the request.
+pub async fn post_json(
+    node: SocketAddr,
+    path: &str,
+    json: String,
+    body_bytes_max: usize,
+) -> io::Result<Response<Bytes>> {
+    send_once(node, Request::post(path).header(CONTENT_TYPE, "application/json"), json.into(), body_bytes_max)
+        .await
+}
+
+async fn send_once(
+    node: SocketAddr,
+    head: Builder,
+    body: Bytes,
+    body_bytes_max: usize,
+) -> io::Result<Response<Bytes>> {
+    let request = head.header(HOST, node.to_string()).body(body);
     let request = request.map_err(io::Error::other)?;
     let mut connection = Connection::new(TcpStream::connect(node).await?).await.map_err(io::Error::other)?;
     connection.send(request, body_bytes_max).await.map_err(io::Error::other)

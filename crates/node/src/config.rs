@@ -2,9 +2,12 @@
 //! that names the file, the key, the problem and the allowed values.
 
 mod checks;
+pub(crate) mod endpoint;
 mod environment;
 mod quorum;
+pub(crate) mod reload;
 mod tls;
+pub(crate) mod web_origin;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -23,8 +26,8 @@ use cartwheel_toml::{Mistake, find_line};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::contact::Addresses;
-use crate::endpoint::Endpoint;
+use self::endpoint::Endpoint;
+use crate::peers::contact::Addresses;
 use crate::planted_bugs::PlantedBug;
 
 pub use quorum::QuorumSetting;

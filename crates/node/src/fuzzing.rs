@@ -13,9 +13,9 @@ use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};
 use http::request::Parts;
 
-use crate::frame;
-use crate::handshake::{Credentials, HELLO_BYTES_MAX};
-use crate::reload::FileContent;
+use crate::config::reload::FileContent;
+use crate::peers::frame;
+use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX};
 use crate::tls::Proof;
 
 /// The name of a corpus, and the function that processes each of its files.

@@ -4,6 +4,7 @@
 mod admin;
 mod body;
 mod data;
+mod half_closed;
 mod header_names;
 mod listings;
 mod pages;
@@ -29,16 +30,16 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::client_api::{ClientApi, new_request_id};
-use crate::client_connection::ClientConnection;
-use crate::cluster::AdminError;
+use self::half_closed::HalfClosedStream;
+use crate::admin::cluster::AdminError;
+use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::connection::ClientConnection;
+use crate::clients::linger::discard_input;
+use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::connection_limiter::{ConnectionState, EVICTED};
-use crate::half_closed::HalfClosedStream;
-use crate::linger::discard_input;
 use crate::runtime;
 use crate::security::{Access, Action, Denial, Origin, Principal, Reauthorization};
 use crate::tls::{Stream, Transport};
-use crate::write_timeout::{WriteTimeout, WriteTimeoutStream};
 
 use self::body::RequestBody;
 use self::stream::{ApiResponse, ResponseBody};

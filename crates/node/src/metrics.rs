@@ -4,8 +4,11 @@
 //! requested (see [`collector`]).
 
 mod collector;
+pub(crate) mod counters;
 mod machine;
+pub(crate) mod rejections;
 mod riak;
+pub(crate) mod slow_requests;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -23,7 +26,7 @@ use tokio::time::Instant;
 
 use self::collector::{DegradedCollector, ReportCollector};
 use self::riak::Requests;
-use crate::report::Report;
+use crate::admin::report::Report;
 
 pub use machine::MemoryReport;
 pub(crate) use riak::{RIAK_VERSION, stats};

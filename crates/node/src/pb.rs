@@ -19,7 +19,7 @@ use std::io;
 
 use cartwheel_riak::pb::Refusal;
 
-use crate::client_connection::ClientConnection;
+use crate::clients::connection::ClientConnection;
 use crate::security::Denial;
 use crate::tls::{Stream, Transport};
 

@@ -1,6 +1,18 @@
 //! Manages the connections to all other nodes: those in the configuration, those in the cluster's state, and a few
 //! unknown nodes that have connected to this one.
 
+mod callers;
+pub(crate) mod clocks;
+pub(crate) mod contact;
+pub(crate) mod frame;
+pub(crate) mod generation;
+pub(crate) mod handshake;
+pub(crate) mod inquiry;
+pub(crate) mod listener;
+pub(crate) mod outgoing;
+mod roster;
+pub(crate) mod saved_cluster;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -11,16 +23,15 @@ use cartwheel_core::message::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-use crate::clocks;
+use self::contact::Addresses;
+use self::generation::base_name;
+use self::handshake::{Caller, Credentials};
+use self::listener::PeerInput;
+use self::outgoing::Peer;
+use self::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::config::Settings;
-use crate::contact::Addresses;
-use crate::endpoint::Endpoint;
-use crate::generation::base_name;
-use crate::handshake::{Caller, Credentials};
-use crate::peer::{self, Peer};
-use crate::peer_listener::PeerInput;
+use crate::config::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
-use crate::roster::{Roster, UNKNOWN_CALLERS_MAX};
 
 /// Another node, and the task that sends messages to it. Dropping the link aborts the task.
 struct Link {
@@ -116,7 +127,7 @@ impl Peers {
         peer.planted_bug = self.planted_bug;
         peer.configured = self.configured.get(&node).cloned();
         let peer = Arc::new(peer);
-        let run = peer::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
+        let run = outgoing::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
         let (watched, credentials) = (Arc::clone(&peer), self.credentials());
         let task = tokio::spawn(async move { tokio::join!(run, clocks::watch(&watched, &credentials)).0 });
         self.links_made += 1;
@@ -195,7 +206,7 @@ mod tests {
 
     use super::*;
     use crate::config::{ConfigFile, Member};
-    use crate::handshake::Intent;
+    use crate::peers::handshake::Intent;
 
     const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
@@ -239,7 +250,7 @@ mod tests {
         let mut peers = peers();
         peers.on_caller(&caller("n2"), LOCALHOST);
         let peer = &peers.links[&NodeId::from_name("n2")].peer;
-        assert_eq!(peer.pause(peer::BACKOFF_MAX).await, peer::BACKOFF_MIN);
+        assert_eq!(peer.pause(outgoing::BACKOFF_MAX).await, outgoing::BACKOFF_MIN);
     }
 
     #[tokio::test]

@@ -2,6 +2,8 @@
 //! the node's outputs.
 
 mod admin;
+pub(crate) mod events;
+pub(crate) mod flight;
 mod inquiries;
 mod listings;
 mod own_props;
@@ -26,27 +28,27 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::StoreHandle;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::cluster::{AdminError, ClusterReport};
-use crate::contact::Addresses;
-use crate::counters::CounterHistory;
-use crate::current_n::CurrentN;
-use crate::data::PropsLine;
-use crate::events::EventLog;
-use crate::flight::Flight;
-use crate::inquiry::Directory;
+use self::events::EventLog;
+use self::flight::Flight;
+use crate::admin::cluster::{AdminError, ClusterReport};
+use crate::admin::data::PropsLine;
+use crate::admin::replicas::KeyPlace;
+use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
+use crate::admin::types::TypeReport;
+use crate::clients::current_n::CurrentN;
+use crate::lifecycle::start::RunError;
+use crate::lifecycle::stop::StopSignal;
+use crate::metrics::counters::CounterHistory;
+use crate::metrics::rejections::RejectionReport;
+use crate::metrics::slow_requests::SlowRequests;
 use crate::metrics::{Operation, outcome};
-use crate::peer_listener::PeerInput;
 use crate::peers::Peers;
+use crate::peers::contact::Addresses;
+use crate::peers::inquiry::Directory;
+use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
-use crate::rejections::RejectionReport;
-use crate::replicas::KeyPlace;
-use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
-use crate::slow_requests::SlowRequests;
-use crate::start::RunError;
-use crate::stop::StopSignal;
-use crate::types::TypeReport;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 pub(crate) use listings::{ListingCall, PartSender};

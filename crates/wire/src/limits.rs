@@ -52,10 +52,10 @@ pub const MEMBERS_MAX: usize = NODES_MAX;
 
 /// The maximum number of buckets with properties. It is larger than the limit of the core: during a network partition, each
 /// side can set properties, and after it all of them are kept.
-pub const BUCKETS_MAX: usize = 4 * cartwheel_core::membership::PROPS_BUCKETS_MAX;
+pub const BUCKETS_MAX: usize = 4 * cartwheel_core::bucket::PROPS_BUCKETS_MAX;
 
 /// This limit for bucket types is larger than the limit of the core for the same reason as [`BUCKETS_MAX`].
-pub const TYPES_MAX: usize = 4 * cartwheel_core::membership::TYPES_MAX;
+pub const TYPES_MAX: usize = 4 * cartwheel_core::bucket::TYPES_MAX;
 
 /// The maximum number of entries that the cluster stores for the nodes without interpreting them. It is larger than the limit
 /// of the core for the same reason as [`BUCKETS_MAX`].

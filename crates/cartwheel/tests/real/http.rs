@@ -1,22 +1,27 @@
-//! Implements a minimal HTTP client. Each request uses a new connection.
+//! Lets blocking tests use the HTTP client of `cartwheel-http`. Each request has a new connection.
 
-use std::collections::BTreeMap;
-use std::io::{self, Read, Write};
+use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
+
+use bytes::Bytes;
+use cartwheel_http::{Connection, versions};
+use http::header::{CONNECTION, CONTENT_LENGTH, HOST};
+use http::{HeaderMap, Request};
+use tokio_rustls::TlsConnector;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub struct Response {
     pub status: u16,
-    pub headers: BTreeMap<String, String>,
+    pub headers: HeaderMap,
     pub body: String,
 }
 
 impl Response {
     pub fn header(&self, name: &str) -> Option<&str> {
-        self.headers.get(name).map(String::as_str)
+        self.headers.get(name).map(|value| str::from_utf8(value.as_bytes()).expect("the field is UTF-8"))
     }
 
     /// Returns the context for a later write.
@@ -26,21 +31,16 @@ impl Response {
 
     /// Returns the values of the key: none, one, or all parts of a multipart body.
     pub fn values(&self) -> Vec<String> {
-        match self.status {
-            404 => Vec::new(),
-            200 => vec![self.body.clone()],
-            300 => self.parts(),
-            _ => panic!("no object: {self:?}"),
-        }
+        assert!(matches!(self.status, 200 | 300 | 404), "the response has no object: {self:?}");
+        let versions = versions(&self.to_http()).expect("the body is well formed");
+        versions.iter().map(|version| String::from_utf8_lossy(&version.value).into()).collect()
     }
 
-    fn parts(&self) -> Vec<String> {
-        let content_type = self.header("content-type").expect("a content type");
-        let (_, boundary) = content_type.split_once("boundary=").expect("a multipart body");
-        let parts = self.body.split(&format!("\r\n--{boundary}")).map(str::to_owned).collect::<Vec<_>>();
-        let [_, inner @ .., last] = parts.as_slice() else { panic!("no parts: {self:?}") };
-        assert_eq!(last, "--\r\n");
-        inner.iter().map(|part| part.split_once("\r\n\r\n").expect("a part").1.to_owned()).collect()
+    pub fn to_http(&self) -> http::Response<Bytes> {
+        let mut response = http::Response::new(self.body.clone().into());
+        *response.status_mut() = self.status.try_into().expect("the status is valid");
+        *response.headers_mut() = self.headers.clone();
+        response
     }
 }
 
@@ -52,7 +52,7 @@ pub fn send(
     headers: &[(&str, &str)],
     body: &str,
 ) -> io::Result<Response> {
-    exchange(&mut connect(to)?, &to.to_string(), method, path, headers, body)
+    exchange(None, to, method, path, headers, body)
 }
 
 pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
@@ -62,34 +62,30 @@ pub fn connect(to: SocketAddr) -> io::Result<TcpStream> {
 }
 
 pub fn exchange(
-    stream: &mut (impl Read + Write),
-    to: &str,
+    tls: Option<TlsConnector>,
+    to: SocketAddr,
     method: &str,
     path: &str,
     headers: &[(&str, &str)],
     body: &str,
 ) -> io::Result<Response> {
-    let mut request = format!("{method} {path} HTTP/1.1\r\nHost: {to}\r\nConnection: close\r\n");
-    for (name, value) in headers {
-        request += &format!("{name}: {value}\r\n");
-    }
-    request += &format!("Content-Length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(request.as_bytes())?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    parse(&text, method).ok_or_else(|| io::Error::other(format!("cut short: {text:?}")))
-}
-
-fn parse(text: &str, method: &str) -> Option<Response> {
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let mut lines = head.lines();
-    let status = lines.next()?.split(' ').nth(1)?.parse().ok()?;
-    let header =
-        |line: &str| line.split_once(": ").map(|(name, value)| (name.to_lowercase(), value.to_owned()));
-    let headers: BTreeMap<String, String> = lines.filter_map(header).collect();
-    let length = headers.get("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
-    // A response to HEAD contains the length of the body, but no body.
-    (method == "HEAD" || body.len() >= length).then(|| Response { status, headers, body: body.to_owned() })
+    let head = Request::builder().method(method).uri(path).header(HOST, to.to_string());
+    let head = head.header(CONNECTION, "close").header(CONTENT_LENGTH, body.len());
+    let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
+    let request = head.body(body.to_owned().into()).expect("the request is valid");
+    let response = async {
+        let stream = tokio::net::TcpStream::connect(to).await?;
+        let connection = match tls {
+            Some(tls) => Connection::new(tls.connect(to.ip().into(), stream).await?).await,
+            None => Connection::new(stream).await,
+        };
+        connection.map_err(io::Error::other)?.send(request, usize::MAX).await.map_err(io::Error::other)
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let (head, body) =
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, response).await })??.into_parts();
+    let body = String::from_utf8(body.into()).map_err(io::Error::other)?;
+    Ok(Response { status: head.status.as_u16(), headers: head.headers, body })
 }
 
 pub fn get(to: SocketAddr, path: &str) -> io::Result<Response> {

@@ -28,15 +28,9 @@ fn send_request(to: SocketAddr, request: &Parts, body: &str) -> Response {
         headers.map(|(name, value)| (name.as_str(), value.to_str().expect("text"))).collect();
     let path = request.uri.to_string();
     let received = send(to, request.method.as_str(), &path, &headers, body).expect("answered");
-    let compared = received.headers.iter().filter(|(name, _)| !IGNORED_HEADERS.contains(&name.as_str()));
-    let response = Response::new(received.body.into());
-    let (mut head, body) = response.into_parts();
-    head.status = received.status.try_into().expect("a status");
-    for (name, value) in compared {
-        head.headers
-            .insert(::http::HeaderName::try_from(name).expect("a name"), value.parse().expect("a value"));
-    }
-    Response::from_parts(head, body)
+    let mut response = received.to_http();
+    IGNORED_HEADERS.iter().for_each(|name| _ = response.headers_mut().remove(*name));
+    response
 }
 
 fn replay(recording: &Recording) {

@@ -115,16 +115,13 @@ impl Client {
         credentials: Option<&str>,
         body: &str,
     ) -> io::Result<Response> {
-        let name = ServerName::from(to.ip());
-        let connection = ClientConnection::new(Arc::clone(&self.0), name).map_err(io::Error::other)?;
-        let mut stream = StreamOwned::new(connection, http::connect(to)?);
         let authorization = credentials.map(|credentials| {
             use base64::Engine;
             format!("Basic {}", base64::engine::general_purpose::STANDARD.encode(credentials))
         });
         let mut headers = vec![("Content-Type", "text/plain")];
         headers.extend(authorization.as_deref().map(|it| ("Authorization", it)));
-        http::exchange(&mut stream, &to.to_string(), method, path, &headers, body)
+        http::exchange(Some(Arc::clone(&self.0).into()), to, method, path, &headers, body)
     }
 
     pub fn connect_over(

@@ -52,23 +52,9 @@ fn write_all(to: SocketAddr, puts: impl Iterator<Item = RpbPutReq>) {
 /// The body must be chunked.
 fn objects(response: &Response) -> Vec<Value> {
     assert_eq!(response.header("transfer-encoding"), Some("chunked"));
-    let (mut rest, mut body) = (response.body.as_bytes(), Vec::new());
-    loop {
-        let end = rest.windows(2).position(|pair| pair == b"\r\n").expect("a chunk's length");
-        let length = std::str::from_utf8(&rest[..end]).expect("text");
-        let length = usize::from_str_radix(length, 16).expect("a number");
-        if length == 0 {
-            // The objects are not nested, and the text between them contains no braces.
-            let json = |part: &str| {
-                let begin = part.find('{')?;
-                Some(serde_json::from_str(&part[begin..]).expect("JSON"))
-            };
-            let text = String::from_utf8(body).expect("text");
-            return text.split_inclusive('}').filter_map(json).collect();
-        }
-        body.extend_from_slice(&rest[end + 2..end + 2 + length]);
-        rest = &rest[end + 2 + length + 2..];
-    }
+    // The objects are not nested, and the text between them contains no braces.
+    let json = |part: &str| Some(serde_json::from_str(&part[part.find('{')?..]).expect("JSON"));
+    response.body.split_inclusive('}').filter_map(json).collect()
 }
 
 fn texts(value: &Value) -> Vec<String> {

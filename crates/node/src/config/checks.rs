@@ -3,8 +3,8 @@ use std::ops::RangeInclusive;
 use cartwheel_core::Quorum;
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 
-use crate::endpoint::Endpoint;
-use crate::web_origin::WebOrigin;
+use crate::config::endpoint::Endpoint;
+use crate::config::web_origin::WebOrigin;
 
 use super::{ConfigFile, Member, QuorumSetting};
 

@@ -13,7 +13,7 @@
 //! | `POST scrub`, `POST compact` | begins to check all files of this node, or to free the space of deleted values: [`RoundReport`] |
 //! | `GET types` | the bucket types: a list of [`TypeReport`](crate::TypeReport) |
 //! | `POST types/create`, `types/activate`, `types/update` | changes a bucket type ([`TypeRequest`](crate::TypeRequest)) |
-//! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::data::PropsLine) |
+//! | `GET props` | the properties that were set for bucket types and buckets: a list of [`PropsLine`](crate::admin::data::PropsLine) |
 //! | `GET security` | the users and grants of the cluster: [`SecurityReport`](crate::SecurityReport) |
 //! | `POST security` | changes them ([`SecurityRequest`](crate::SecurityRequest)) |
 //! | `GET partitions` | the stored records of each partition: [`PartitionReport`] |
@@ -33,10 +33,10 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use super::body::{BufferedBody, RequestBody};
 use super::{Response, pages};
-use crate::client_api::{BodyLimits, ClientApi};
-use crate::cluster::{AdminError, RaiseRequest};
-use crate::disk::RoundReport;
-use crate::report::{BackupReport, BackupRequest, PartitionReport};
+use crate::admin::cluster::{AdminError, RaiseRequest};
+use crate::admin::disk::RoundReport;
+use crate::admin::report::{BackupReport, BackupRequest, PartitionReport};
+use crate::clients::api::{BodyLimits, ClientApi};
 use crate::runtime;
 use crate::security::SecurityReport;
 use crate::server::{NodeRequest, OperatorOp};

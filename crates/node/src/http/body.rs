@@ -12,7 +12,7 @@ use hyper::body::{Body, Incoming};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
-use crate::client_api::BodyLimits;
+use crate::clients::api::BodyLimits;
 
 /// The maximum size of a body that is read although nothing needs it, and the maximum time for reading it.
 const DISCARD_BYTES_MAX: usize = 64 * 1024;

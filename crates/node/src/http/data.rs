@@ -16,13 +16,13 @@ use tokio::sync::oneshot;
 use super::admin::{json, no_such_page, not_allowed, parse_up_to};
 use super::body::RequestBody;
 use super::{RequestFailure, Response};
-use crate::client_api::{ClientApi, new_request_id};
-use crate::cluster::AdminError;
-use crate::data::{
+use crate::admin::cluster::AdminError;
+use crate::admin::data::{
     BucketSize, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page, PageRequest, UserBytes,
     bucket_of,
 };
-use crate::listing::ListingParts;
+use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::listing::ListingParts;
 use crate::security::{Access, Action, Origin, Principal, Reauthorization};
 use crate::server::ClientCall;
 

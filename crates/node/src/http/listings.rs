@@ -8,8 +8,8 @@ use cartwheel_riak::props::OwnerProps;
 use super::RequestFailure;
 use super::admin::status_of;
 use super::stream::{ApiResponse, ChunkSender, chunk_channel};
-use crate::client_api::ClientApi;
-use crate::listing::{ListingParts, WHOLE_BYTES_MAX};
+use crate::clients::api::ClientApi;
+use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
 use crate::runtime;
 use crate::security::{Denial, Reauthorization};
 

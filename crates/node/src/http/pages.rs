@@ -18,14 +18,14 @@ use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
 use super::{Response, admin};
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
+use crate::admin::cluster::AdminError;
+use crate::admin::replicas::key_in;
+use crate::admin::report::Report;
+use crate::admin::status_page::PAGE;
+use crate::clients::api::ClientApi;
 use crate::metrics::{self, OPEN_METRICS};
-use crate::replicas::key_in;
-use crate::report::Report;
 use crate::security::{Access, Action, Scope};
 use crate::server::NodeRequest;
-use crate::status_page::PAGE;
 
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");

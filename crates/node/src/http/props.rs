@@ -9,7 +9,7 @@ use cartwheel_riak::props::Owner;
 use super::RequestFailure;
 use super::admin::status_of;
 use super::body::RequestBody;
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
 
 impl ClientApi {
     pub(super) async fn props(

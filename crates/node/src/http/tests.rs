@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::connection_limiter::ConnectionLimiter;
-use crate::half_closed::RESPONSE_TIME_MAX;
+use crate::http::half_closed::RESPONSE_TIME_MAX;
 use crate::metrics::Operation;
 use crate::security::in_process::{Node, connection};
 

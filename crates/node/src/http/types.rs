@@ -7,10 +7,10 @@ use cartwheel_riak::props;
 
 use super::Response;
 use super::admin::json;
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
+use crate::admin::cluster::AdminError;
+use crate::admin::types::TypeRequest;
+use crate::clients::api::ClientApi;
 use crate::security::means_any_type;
-use crate::types::TypeRequest;
 
 impl ClientApi {
     pub(super) async fn create_type(&self, request: TypeRequest) -> Result<Response, AdminError> {

@@ -11,9 +11,9 @@ use http::Method;
 use http::header::{HOST, ORIGIN, REFERER};
 use http::request::Parts;
 
+use crate::config::web_origin::WebOrigin;
 use crate::security::Denial;
 use crate::tls::Proof;
-use crate::web_origin::WebOrigin;
 
 /// Checks that a request changes nothing, that no web page has sent it, or that the page is of this node or of an
 /// allowed origin.

@@ -6,9 +6,9 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::{MetricType, TypedMetric};
 
-use crate::clocks::ClockReport;
-use crate::disk::DiskReport;
-use crate::report::Report;
+use crate::admin::disk::DiskReport;
+use crate::admin::report::Report;
+use crate::peers::clocks::ClockReport;
 
 #[derive(Debug)]
 pub struct ReportCollector(pub Report);

@@ -8,8 +8,8 @@ use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 use super::{Metrics, Operation, machine};
-use crate::cluster::ClusterReport;
-use crate::report::Report;
+use crate::admin::cluster::ClusterReport;
+use crate::admin::report::Report;
 
 /// Riak's statistics cover the last minute, except for the totals. Here the minute consists of several steps.
 const STEP: Duration = Duration::from_secs(10);

@@ -8,7 +8,7 @@ use cartwheel_riak::serve::pb as serve;
 
 use super::outgoing::ResponseWriter;
 use super::{RequestFailure, listings, props};
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
 use crate::metrics::RIAK_VERSION;
 use crate::security::{Access, Origin, Principal, Reauthorization};
 use crate::server::NodeRequest;

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
-use crate::client_api::BodyLimits;
+use crate::clients::api::BodyLimits;
 use crate::tls::describe_io_error;
 
 /// The number of bytes for which the buffer reserves memory at first. It reserves more only as the bytes arrive.

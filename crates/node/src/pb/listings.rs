@@ -12,8 +12,8 @@ use cartwheel_riak::serve::Node;
 
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
-use crate::client_api::{ClientApi, new_request_id};
-use crate::listing::{ListingParts, WHOLE_BYTES_MAX};
+use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
 use crate::security::Reauthorization;
 
 /// Sends the keys of a bucket as they are found.

@@ -10,7 +10,7 @@ use cartwheel_riak::pb::frame;
 use cartwheel_riak::pb::message::CodedMessage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::write_timeout::WriteTimeoutStream;
+use crate::clients::write_timeout::WriteTimeoutStream;
 
 /// The buffer is written to the connection when it has at least this size.
 const BATCH_BYTES: usize = 64 << 10;
@@ -60,7 +60,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::write_timeout::WriteTimeout;
+    use crate::clients::write_timeout::WriteTimeout;
     use bytes::Bytes;
     use cartwheel_riak::pb::message::RpbListKeysResp;
 

@@ -5,8 +5,8 @@ use cartwheel_riak::pb::message::{RpbBucketProps, RpbGetBucketResp};
 use cartwheel_riak::pb::props::{parse, render, to_refusal};
 use cartwheel_riak::props::Owner;
 
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
+use crate::admin::cluster::AdminError;
+use crate::clients::api::ClientApi;
 
 pub(super) async fn get(api: &ClientApi, owner: Owner) -> Result<RpbGetBucketResp, Refusal> {
     let props = api.props_of(&owner).await.map_err(|refused| refusal(&owner, refused))?;

@@ -18,12 +18,12 @@ use tokio::time::{Duration, timeout};
 use super::incoming::{FrameReceiver, ReceiveError, ReceivedFrame};
 use super::outgoing::ResponseWriter;
 use super::{RequestFailure, dispatch};
-use crate::client_connection::{ClientConnection, ConnectionEnd};
+use crate::clients::connection::{ClientConnection, ConnectionEnd};
+use crate::clients::linger::discard_input;
+use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::connection_limiter::{ConnectionState, EVICTED};
-use crate::linger::discard_input;
 use crate::security::{Denial, Login, LoginError, Principal, TOO_MANY_CHECKS};
 use crate::tls::{Proof, Stream, Transport};
-use crate::write_timeout::WriteTimeoutStream;
 
 const FAILED_LOGINS_MAX: u8 = 3;
 /// The maximum time for closing the sending side of a connection. With TLS, this sends a message that the client has to

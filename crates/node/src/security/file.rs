@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::policy::{Grantee, Method, Policy, Scope, Source, User};
 use super::shared::ALL;
+use crate::config::reload::FileContent;
 use crate::config::with_line;
-use crate::reload::FileContent;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

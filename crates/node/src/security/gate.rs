@@ -23,7 +23,7 @@ use super::policy::{Method, Permission, Policy, Scope};
 use super::read;
 use super::required_permissions::Requirement;
 use super::shared::SharedPolicy;
-use crate::reload::ReloadedFiles;
+use crate::config::reload::ReloadedFiles;
 use crate::runtime::random;
 use crate::tls::Proof;
 

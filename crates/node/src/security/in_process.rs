@@ -17,14 +17,14 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
-use crate::client_api::{BodyLimits, ClientApi};
-use crate::client_connection::ClientConnection;
+use crate::clients::api::{BodyLimits, ClientApi};
+use crate::clients::connection::ClientConnection;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::http::serve_connection;
+use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
-use crate::rejections::Rejections;
+use crate::metrics::rejections::Rejections;
 use crate::server::{ClientCall, NodeRequest};
-use crate::stop::StopSignal;
 use crate::tls::{Certificates, Proof, Transport};
 
 /// The size of the buffer between client and node. It is large enough for all messages of the tests, so that neither
@@ -65,7 +65,7 @@ impl Node {
             inspector: store.inspector(),
             damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
-            defaults: crate::current_n::CurrentN::new(3),
+            defaults: crate::clients::current_n::CurrentN::new(3),
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(),

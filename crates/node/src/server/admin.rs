@@ -3,10 +3,10 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 use tokio::sync::oneshot;
 
 use super::Server;
-use crate::cluster::{
+use crate::admin::cluster::{
     AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, refusal,
 };
-use crate::generation::member_id;
+use crate::peers::generation::member_id;
 use crate::security::{self, SecurityRequest};
 
 /// A commit waits for the disk, but an operator rarely has more than one running.

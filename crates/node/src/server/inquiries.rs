@@ -3,10 +3,10 @@
 use cartwheel_core::{ClientError, Key};
 
 use super::Server;
-use crate::cluster::AdminError;
-use crate::inquiry::Directory;
-use crate::printable::printable;
-use crate::replicas::KeyPlace;
+use crate::admin::cluster::AdminError;
+use crate::admin::printable::printable;
+use crate::admin::replicas::KeyPlace;
+use crate::peers::inquiry::Directory;
 
 impl Server {
     pub(super) fn directory(&self) -> Directory {

@@ -5,7 +5,7 @@ use cartwheel_riak::props::{Owner, OwnerProps, read, render};
 use serde_json::{Map, Value};
 
 use super::Server;
-use crate::data::PropsLine;
+use crate::admin::data::PropsLine;
 
 impl Server {
     /// Returns the bucket types first, and then the buckets that have properties.

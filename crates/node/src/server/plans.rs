@@ -4,10 +4,10 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan};
 
 use super::Server;
-use crate::cluster::{AdminError, Names, abandoned_partitions};
-use crate::contact::can_raise_n;
-use crate::generation::next_name;
-use crate::start::RunError;
+use crate::admin::cluster::{AdminError, Names, abandoned_partitions};
+use crate::lifecycle::start::RunError;
+use crate::peers::contact::can_raise_n;
+use crate::peers::generation::next_name;
 
 impl Server {
     /// Compares the members with what this node's configuration says.

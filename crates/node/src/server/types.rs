@@ -4,8 +4,8 @@ use cartwheel_core::{ClientError, Key};
 use cartwheel_riak::props::{Owner, OwnerProps, render};
 
 use super::Server;
-use crate::cluster::AdminError;
-use crate::types::TypeReport;
+use crate::admin::cluster::AdminError;
+use crate::admin::types::TypeReport;
 
 impl Server {
     /// Returns `None` if clients cannot use the type. A node that does not serve may only not know it yet.

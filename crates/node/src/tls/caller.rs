@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 use super::Stream;
 use super::error_text::explain;
 use super::files::{authorities, chain, key, mismatch, provider};
-use crate::reload::FileContent;
+use crate::config::reload::FileContent;
 
 #[derive(Clone)]
 pub struct CallerTls(TlsConnector);

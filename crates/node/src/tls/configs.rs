@@ -8,7 +8,7 @@ use rustls::{ClientConfig, ServerConfig};
 use super::expiry::Expiry;
 use super::files::{authorities, chain, error_line, key, mismatch, provider};
 use super::own_certificate::OwnCertificate;
-use crate::reload::FileContent;
+use crate::config::reload::FileContent;
 
 pub(super) struct Configs {
     pub server: Arc<ServerConfig>,

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use super::files::{chain, error_line};
-use crate::printable::printable;
-use crate::reload::FileContent;
+use crate::admin::printable::printable;
+use crate::config::reload::FileContent;
 use crate::runtime::unix_seconds;
 
 const DAY: i64 = 24 * 3_600;

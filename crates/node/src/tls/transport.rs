@@ -11,8 +11,8 @@ use super::configs::Configs;
 use super::error_text::explain;
 use super::expiry::Reminder;
 use super::{ByteStream, CertificateReport, Proof, Stream};
+use crate::config::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 use crate::config::{ClientTls, PeerTls};
-use crate::reload::{FileContent, RELOAD_INTERVAL, ReloadedFiles};
 
 /// The TLS settings for peers or for clients. The default is a connection without TLS.
 #[derive(Clone, Debug, Default)]
@@ -73,9 +73,10 @@ impl Transport {
         let Some(tls) = &self.0 else { return Ok(Box::new(stream)) };
         let client = tls.files.present().client.clone();
         let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
-        let server = ServerName::try_from(crate::generation::base_name(name).to_owned()).map_err(|_| {
-            format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
-        })?;
+        let server =
+            ServerName::try_from(crate::peers::generation::base_name(name).to_owned()).map_err(|_| {
+                format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
+            })?;
         let stream = TlsConnector::from(client).connect(server, stream).await;
         Ok(Box::new(stream.map_err(|error| explain(&error))?))
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cartwheel_core::coverage::{
-    CoverageError, CoverageOp, CoverageReply, CoverageRequest, Entry, Indexer, Listing,
-};
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::listing::{
+    Entry, Indexer, Listing, ListingError, ListingOp, ListingReply, ListingRequest,
+};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, Input, Key, Status};
 
@@ -42,7 +42,7 @@ pub enum AppInput {
     Visit(AppVisit),
     Woken(Ticket),
     Executed(Ticket, Result<Answer, AttemptFailure>),
-    Listed(Ticket, Result<Vec<Entry>, CoverageError>),
+    Listed(Ticket, Result<Vec<Entry>, ListingError>),
     Changed(Ticket, Result<(), PlanError>),
     /// All faults have ended, and all homes agree.
     Converged,
@@ -192,8 +192,8 @@ impl Cluster<'_, '_> {
 
     /// No result comes if the node stops meanwhile.
     pub fn list(&mut self, ticket: Ticket, node: u32, listing: Listing) {
-        let (call, op) = (self.begin_call(ticket, node), CoverageOp::Begin(Box::new(listing)));
-        self.0.handle(node, Input::Coverage(CoverageRequest { call, op }));
+        let (call, op) = (self.begin_call(ticket, node), ListingOp::Begin(Box::new(listing)));
+        self.0.handle(node, Input::Coverage(ListingRequest { call, op }));
     }
 
     /// No result comes if the node stops meanwhile.
@@ -302,7 +302,7 @@ impl<'a> Simulator<'a> {
         self.tell_application(0, AppInput::Executed(ticket, result));
     }
 
-    pub(super) fn on_application_listing(&mut self, reply: &CoverageReply) {
+    pub(super) fn on_application_listing(&mut self, reply: &ListingReply) {
         let (Some(host), call) = (&mut self.host, reply.call) else { return };
         let Some(&(ticket, node, start)) = host.calls.get(&call) else { return };
         let mut entries = host.entries.remove(&call).unwrap_or_default();

@@ -127,7 +127,7 @@ impl Simulator<'_> {
                 (STORAGE_REQUESTS, status.storage_in_flight()),
                 ("exchanges to fetch missing data", status.fetches()),
                 ("partitions to hand over", status.handoff_open()),
-                ("records to mend", status.mending()),
+                ("records to mend", status.rebuilding()),
                 ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
                 ("or more values that will expire", usize::from(will_expire())),
                 ("pending membership updates", usize::from(!status.membership_idle())),

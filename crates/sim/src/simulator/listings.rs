@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Listing, Part, Query, Span};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
 use cartwheel_core::{Input, Key};
 
 use super::{Event, Simulator};
@@ -59,8 +59,8 @@ impl Simulator<'_> {
         let start = self.processes[node as usize].starts;
         self.listings.running.insert(call, (node, start));
         let listing = Listing { query: self.query(number), after: None, limit: None, timeout: None };
-        let op = CoverageOp::Begin(Box::new(listing));
-        self.handle(node, Input::Coverage(CoverageRequest { call, op }));
+        let op = ListingOp::Begin(Box::new(listing));
+        self.handle(node, Input::Coverage(ListingRequest { call, op }));
     }
 
     /// Returns the query of a listing: the keys of each bucket in turn, then the buckets, and so on again.
@@ -76,7 +76,7 @@ impl Simulator<'_> {
         u64::from(self.scenario.workload.buckets) + 1
     }
 
-    pub(super) fn on_listing_reply(&mut self, reply: &CoverageReply) {
+    pub(super) fn on_listing_reply(&mut self, reply: &ListingReply) {
         let Some((node, start)) = self.listings.running.get(&reply.call).copied() else { return };
         if let (Some(round), Ok(part)) = (&mut self.listings.final_round, &reply.result)
             && round.call == Some(reply.call)
@@ -105,7 +105,7 @@ impl Simulator<'_> {
     /// Does nothing if the node has restarted.
     pub(super) fn continue_listing(&mut self, node: u32, start: u32, call: CallId) {
         if self.processes[node as usize].starts == start {
-            self.handle(node, Input::Coverage(CoverageRequest { call, op: CoverageOp::Next }));
+            self.handle(node, Input::Coverage(ListingRequest { call, op: ListingOp::Next }));
         }
     }
 

@@ -43,9 +43,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use cartwheel_check::WriteId;
-use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
+use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::Policy;
@@ -366,7 +366,7 @@ impl Oracle {
             }
             Output::Send {
                 to,
-                message: Message::Coverage(CoverageMessage::Answer { result: Err(_), .. }),
+                message: Message::Coverage(ListingMessage::Answer { result: Err(_), .. }),
             } => {
                 self.listing.on_refusal(*to);
             }

@@ -1,7 +1,8 @@
 //! Simulates operators who change bucket properties and types, each at the node that the scenario names.
 
+use cartwheel_core::bucket::{Bucket, Props, TypeError};
 use cartwheel_core::id::CallId;
-use cartwheel_core::membership::{Bucket, PlanError, Props, TypeError};
+use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input, Key};
 
 use super::fault_log::Origin;

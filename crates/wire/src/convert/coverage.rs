@@ -1,10 +1,10 @@
 //! Converts everything about listings: the messages between nodes, the requests of clients, and the results of the store.
 
 use bytes::{Buf, BytesMut};
-use cartwheel_core::coverage::{
-    CoverageMessage, CoverageOp, CoverageRequest, Entry, EntryPage, Listing, Query, Refusal, Scan, Span,
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{
+    Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal, Scan, Span,
 };
-use cartwheel_core::membership::Bucket;
 use cartwheel_core::ring::Partition;
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -16,8 +16,8 @@ use crate::schema::NoData;
 use crate::schema::coverage::{self as schema, Coverage, CoverageBody as Body, QueryKind};
 
 convert! {
-    required CoverageMessage = Coverage {
-        [op, n: "coverage.n"] {CoverageMessage::Ask { op, n, scan }}
+    required ListingMessage = Coverage {
+        [op, n: "coverage.n"] {ListingMessage::Ask { op, n, scan }}
             = {Coverage { op, body: Some(Body::Ask(schema::ScanRequest { n, query, partitions, after, limit })) }}
             encode {
                 let Scan { query, partitions, after, limit, one_value: _, now: _ } = &**scan;
@@ -30,15 +30,15 @@ convert! {
                 let after = Wire::from_wire(after, "coverage.after")?;
                 let scan = Box::new(Scan::new(query, partitions, after, limit));
             }
-        [op, page] {CoverageMessage::Answer { op, result: Ok(page) }}
+        [op, page] {ListingMessage::Answer { op, result: Ok(page) }}
             = {Coverage { op, body: Some(Body::Found(page)) }}
-        [op] {CoverageMessage::Answer { op, result: Err(Refusal::NotHere(partitions)) }}
+        [op] {ListingMessage::Answer { op, result: Err(Refusal::NotHere(partitions)) }}
             = {Coverage { op, body: Some(Body::NotHere(partitions)) }}
             encode { let partitions = encode_partitions(partitions); }
             decode { let partitions = decode_partitions(&partitions)?; }
-        [op] {CoverageMessage::Answer { op, result: Err(Refusal::Overloaded) }}
+        [op] {ListingMessage::Answer { op, result: Err(Refusal::Overloaded) }}
             = {Coverage { op, body: Some(Body::Overloaded(NoData {})) }}
-        [op] {CoverageMessage::Answer { op, result: Err(Refusal::StorageFailed) }}
+        [op] {ListingMessage::Answer { op, result: Err(Refusal::StorageFailed) }}
             = {Coverage { op, body: Some(Body::StorageFailed(NoData {})) }}
         unknown { Coverage { body: None, .. } => unknown("coverage.body") }
     }
@@ -123,14 +123,14 @@ convert! {
 }
 
 convert! {
-    required CoverageRequest = schema::Request {
-        [call] {CoverageRequest { call, op: CoverageOp::Begin(listing) }}
+    required ListingRequest = schema::Request {
+        [call] {ListingRequest { call, op: ListingOp::Begin(listing) }}
             = {schema::Request { call, op: Some(schema::Op::Begin(begin)) }}
             encode { let begin = Box::new(schema::Listing::from(&**listing)); }
             decode { let listing = Box::new(Listing::try_from(*begin)?); }
-        [call] {CoverageRequest { call, op: CoverageOp::Next }}
+        [call] {ListingRequest { call, op: ListingOp::Next }}
             = {schema::Request { call, op: Some(schema::Op::Next(NoData {})) }}
-        [call] {CoverageRequest { call, op: CoverageOp::Cancel }}
+        [call] {ListingRequest { call, op: ListingOp::Cancel }}
             = {schema::Request { call, op: Some(schema::Op::Cancel(NoData {})) }}
         unknown { schema::Request { op: None, .. } => unknown("coverage_request.op") }
     }

@@ -1,8 +1,9 @@
 mod storage;
 
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Bucket, MetadataValue, Plan, Props, Register};
+use cartwheel_core::membership::{MetadataValue, Plan, Register};
 use cartwheel_core::ring::{Phase, Ring, RingEpoch};
 use cartwheel_core::{
     AdminOp, AdminRequest, ClientOp, ClientRequest, Condition, Input, ReadOptions, WriteOptions,

@@ -1,5 +1,5 @@
 use super::{BoundedList, NoData};
-use cartwheel_core::membership::OTHERS_MAX;
+use cartwheel_core::bucket::OTHERS_MAX;
 
 use crate::limits::{BUCKETS_MAX, MEMBERS_MAX, METADATA_MAX, STORES_MAX, TYPES_MAX};
 

@@ -1,4 +1,4 @@
-use cartwheel_core::coverage::ENTRIES_PER_PAGE_MAX;
+use cartwheel_core::listing::ENTRIES_PER_PAGE_MAX;
 
 use super::{BoundedList, NoData};
 

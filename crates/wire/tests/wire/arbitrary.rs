@@ -9,15 +9,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
-use cartwheel_core::coverage::{
-    CoverageMessage, CoverageOp, CoverageRequest, Entry, EntryPage, Listing, Query,
-    Refusal as CoverageRefusal, Scan, Span,
-};
+use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::listing::{
+    Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as CoverageRefusal,
+    Scan, Span,
+};
 use cartwheel_core::membership::{
-    Bucket, BucketType, Change, Cluster, ClusterDigest, Contact, Datatype, Departure, LastBoot, Member,
-    MemberStatus, MetadataValue, Plan, Progress, Props, Register, Share,
+    Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue, Plan,
+    Progress, Register, Share,
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
@@ -462,26 +463,26 @@ fn found(g: &mut Gen) -> EntryPage {
     EntryPage { entries: list(g, entry), next: option(g, entry) }
 }
 
-fn coverage(g: &mut Gen) -> CoverageMessage {
+fn coverage(g: &mut Gen) -> ListingMessage {
     let op = OpId(any(g));
     let result = match below(g, 6) {
         0..2 => {
             let scan = Scan::new(query(g), partitions(g).into(), option(g, entry), any(g));
-            return CoverageMessage::Ask { op, n: any(g), scan: Box::new(scan) };
+            return ListingMessage::Ask { op, n: any(g), scan: Box::new(scan) };
         }
         2 => Err(CoverageRefusal::NotHere(partitions(g))),
         3 => Err(CoverageRefusal::Overloaded),
         4 => Err(CoverageRefusal::StorageFailed),
         _ => Ok(found(g)),
     };
-    CoverageMessage::Answer { op, result }
+    ListingMessage::Answer { op, result }
 }
 
-fn coverage_op(g: &mut Gen) -> CoverageOp {
+fn coverage_op(g: &mut Gen) -> ListingOp {
     match below(g, 3) {
-        0 => CoverageOp::Next,
-        1 => CoverageOp::Cancel,
-        _ => CoverageOp::Begin(Box::new(Listing {
+        0 => ListingOp::Next,
+        1 => ListingOp::Cancel,
+        _ => ListingOp::Begin(Box::new(Listing {
             query: query(g),
             after: option(g, entry),
             limit: option(g, any),
@@ -603,7 +604,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
 fn input(g: &mut Gen) -> Input {
     let call = CallId(number(g));
     match below(g, 11) {
-        10 => Input::Coverage(CoverageRequest { call, op: coverage_op(g) }),
+        10 => Input::Coverage(ListingRequest { call, op: coverage_op(g) }),
         0..3 => Input::Client(ClientRequest {
             call,
             request: request(g),

@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
-use cartwheel_core::coverage::{CoverageMessage, Entry, EntryPage, Query, Refusal, Scan, Span};
+use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
-    Bucket, BucketType, Change, Cluster, ClusterDigest, Contact, Datatype, Departure, LastBoot, Member,
-    MemberStatus, MetadataValue, Progress, Props, Register, Share,
+    Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
+    Progress, Register, Share,
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
@@ -278,15 +279,15 @@ fn coverage_messages() {
     let partitions: Vec<Partition> = [0, 1, 300].map(Partition).to_vec();
     let scan = Scan::new(query, partitions.clone().into(), Some(entry()), 10);
     assert_message(
-        Message::Coverage(CoverageMessage::Ask { op, n: 3, scan: Box::new(scan) }),
+        Message::Coverage(ListingMessage::Ask { op, n: 3, scan: Box::new(scan) }),
         "4238090500000000000000122d080312171a150a0c0a01741201621a013122013912056e5f696e741a060a040000aa0222060a013712016b280a",
     );
     let found = EntryPage { entries: vec![entry()], next: Some(entry()) };
     assert_message(
-        Message::Coverage(CoverageMessage::Answer { op, result: Ok(found) }),
+        Message::Coverage(ListingMessage::Answer { op, result: Ok(found) }),
         "421d0905000000000000001a120a080a060a013712016b12060a013712016b",
     );
-    let refused = |refusal| Message::Coverage(CoverageMessage::Answer { op, result: Err(refusal) });
+    let refused = |refusal| Message::Coverage(ListingMessage::Answer { op, result: Err(refusal) });
     assert_message(refused(Refusal::NotHere(partitions)), "421109050000000000000022060a040000aa02");
     assert_message(refused(Refusal::Overloaded), "420b0905000000000000002a00");
     assert_message(refused(Refusal::StorageFailed), "420b0905000000000000003200");

@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf};
-use cartwheel_core::coverage::{CoverageMessage, ENTRIES_PER_PAGE_MAX, Entry, EntryPage, Query, Scan};
+use cartwheel_core::bucket::{
+    Bucket, BucketType, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, TYPES_MAX,
+};
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, ListingMessage, Query, Scan};
 use cartwheel_core::membership::{
-    Bucket, BucketType, Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX,
-    METADATA_NAME_BYTES_MAX, Member, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props,
-    Register, TYPES_MAX,
+    Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX,
+    Member, Register,
 };
 use cartwheel_core::message::{AntiEntropyMessage, Message, ReapMessage, ReplicaMessage};
 use cartwheel_core::replica::{REAP_BATCH_MAX, Record};
@@ -146,7 +148,7 @@ fn a_listing_page_has_at_most_as_many_entries_as_the_core_requests() {
     let answer = |count: usize, bytes: usize| {
         let entry = |n: usize| Entry { term: vec![b't'; bytes].into(), key: n.to_le_bytes().to_vec().into() };
         let found = EntryPage { entries: (0..count).map(entry).collect(), next: None };
-        Message::Coverage(CoverageMessage::Answer { op: OpId(1), result: Ok(found) })
+        Message::Coverage(ListingMessage::Answer { op: OpId(1), result: Ok(found) })
     };
     let full = answer(ENTRIES_PER_PAGE_MAX, 1);
     assert_eq!(decode_message(encode_message(&full)), Ok(full));
@@ -165,7 +167,7 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
             (0..count).map(|at| Partition(u32::try_from(at).expect("small"))).collect::<Vec<_>>();
         let query = Query::Buckets { bucket_type: "default".into() };
         let scan = Box::new(Scan::new(query, partitions.into(), None, 1));
-        Message::Coverage(CoverageMessage::Ask { op: OpId(1), n: 3, scan })
+        Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan })
     };
     let all = ask(PARTITIONS_MAX);
     let bytes = encode_message(&all);

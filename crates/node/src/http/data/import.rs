@@ -9,9 +9,9 @@ use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 
 use super::{CALLS_MAX, no_type};
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
-use crate::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
+use crate::admin::cluster::AdminError;
+use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
+use crate::clients::api::ClientApi;
 
 struct Incoming {
     key: Key,

@@ -4,9 +4,9 @@ use std::sync::{Arc, mpsc};
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, TreeNode};
-use cartwheel_core::coverage::{Entry, EntryPage, Query, Scan, Span};
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::listing::{Entry, EntryPage, Query, Scan, Span};
 use cartwheel_core::replica::{Update, Write};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};

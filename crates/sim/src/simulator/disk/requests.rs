@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree, TreeHash, TreeNode};
-use cartwheel_core::coverage::{EntryPage, Indexer, Scan};
 use cartwheel_core::id::NodeId;
+use cartwheel_core::listing::{EntryPage, Indexer, Scan};
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::{Change, Record, Update, UpdateError};
 use cartwheel_core::ring::{Partition, Token};

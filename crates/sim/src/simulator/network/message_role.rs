@@ -1,7 +1,7 @@
 //! Classifies messages, to derive their random numbers.
 
-use cartwheel_core::coverage::CoverageMessage;
 use cartwheel_core::id::OpId;
+use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
     ReplicaMessage,
@@ -39,8 +39,8 @@ pub fn classify(message: &Message) -> (u8, Role) {
         Message::Reap(ReapMessage::Agree { op, .. }) => (61, Role::FinalReply(*op)),
         Message::Reap(ReapMessage::Drop { .. }) => (62, Role::OneWay),
         Message::Swim(_) => (70, Role::OneWay),
-        Message::Coverage(CoverageMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
-        Message::Coverage(CoverageMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
+        Message::Coverage(ListingMessage::Ask { op, .. }) => (80, Role::Request(*op, Subject::NONE)),
+        Message::Coverage(ListingMessage::Answer { op, .. }) => (81, Role::FinalReply(*op)),
     }
 }
 

@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Entry, Part, Query};
 use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::listing::{Entry, ListingOp, ListingReply, ListingRequest, Part, Query};
 use cartwheel_core::version::{Policy, Siblings};
 
 use super::expiry::ExpiryOracle;
@@ -56,10 +56,10 @@ impl ListingOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
-        CoverageRequest { call, op }: &CoverageRequest,
+        ListingRequest { call, op }: &ListingRequest,
     ) {
         match op {
-            CoverageOp::Begin(listing) => {
+            ListingOp::Begin(listing) => {
                 let query = listing.query.clone();
                 let permitted = found_keys(snapshot, &query);
                 // Either the current or the synced state can be a delete that the other one does not have.
@@ -83,8 +83,8 @@ impl ListingOracle {
                 };
                 self.running.insert((node, *call), running);
             }
-            CoverageOp::Cancel => _ = self.running.remove(&(node, *call)),
-            CoverageOp::Next => {}
+            ListingOp::Cancel => _ = self.running.remove(&(node, *call)),
+            ListingOp::Next => {}
         }
     }
 
@@ -92,7 +92,7 @@ impl ListingOracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
-        reply: &CoverageReply,
+        reply: &ListingReply,
         expiry: &ExpiryOracle,
         findings: &mut Findings,
     ) {

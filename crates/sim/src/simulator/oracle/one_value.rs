@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use cartwheel_core::membership::{Bucket, Props};
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{AdminOp, Key};
 

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
+use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
-use cartwheel_core::membership::EffectiveProps;
 use cartwheel_core::version::{Digest, Dot, Siblings};
 use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, ReadOptions};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cartwheel_core::coverage::{CoverageMessage, CoverageOp, CoverageReply, Part, Query};
 use cartwheel_core::id::{OpId, RequestId};
+use cartwheel_core::listing::{ListingMessage, ListingOp, ListingReply, Part, Query};
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
     ReplicaMessage,
@@ -314,15 +314,15 @@ fn query(query: &Query) -> String {
     }
 }
 
-fn listing_request(op: &CoverageOp) -> String {
+fn listing_request(op: &ListingOp) -> String {
     match op {
-        CoverageOp::Begin(listing) => format!("list {}", query(&listing.query)),
-        CoverageOp::Next => "list on".into(),
-        CoverageOp::Cancel => "list no more".into(),
+        ListingOp::Begin(listing) => format!("list {}", query(&listing.query)),
+        ListingOp::Next => "list on".into(),
+        ListingOp::Cancel => "list no more".into(),
     }
 }
 
-fn listing_response(reply: &CoverageReply) -> String {
+fn listing_response(reply: &ListingReply) -> String {
     match &reply.result {
         Ok(Part { entries, is_last }) => {
             let end = if *is_last { ", the last" } else { "" };
@@ -332,15 +332,15 @@ fn listing_response(reply: &CoverageReply) -> String {
     }
 }
 
-fn coverage(message: &CoverageMessage) -> Summary {
+fn coverage(message: &ListingMessage) -> Summary {
     match message {
-        CoverageMessage::Ask { scan, .. } => {
+        ListingMessage::Ask { scan, .. } => {
             ("list", Vec::new(), format!("{} in {} partitions", query(&scan.query), scan.partitions.len()))
         }
-        CoverageMessage::Answer { result: Ok(found), .. } => {
+        ListingMessage::Answer { result: Ok(found), .. } => {
             ("listed", Vec::new(), format!("{} entries", found.entries.len()))
         }
-        CoverageMessage::Answer { result: Err(error), .. } => ("listed", Vec::new(), debug(error)),
+        ListingMessage::Answer { result: Err(error), .. } => ("listed", Vec::new(), debug(error)),
     }
 }
 

@@ -1,8 +1,7 @@
 use bytes::Bytes;
+use cartwheel_core::bucket::{Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, UnknownProps};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{
-    Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, Register, UnknownProps,
-};
+use cartwheel_core::membership::Register;
 use cartwheel_core::{Key, Quorum};
 
 use crate::convert::{Wire, decode_list, out_of_range, required};

@@ -22,11 +22,11 @@ use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
-use crate::clocks::ClockReport;
-use crate::endpoint::Endpoint;
-use crate::frame::{self, FrameReader};
-use crate::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
-use crate::peer_listener::PeerInput;
+use crate::config::endpoint::Endpoint;
+use crate::peers::clocks::ClockReport;
+use crate::peers::frame::{self, FrameReader};
+use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::jittered;
 use crate::tls::Stream;

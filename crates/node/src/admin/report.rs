@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use cartwheel_core::BackgroundStatus;
 use cartwheel_store::PartitionStats;
 
-use crate::clocks::ClockReport;
-use crate::counters::Counters;
-use crate::disk::DiskReport;
-use crate::flight::FlightReport;
+use crate::admin::disk::DiskReport;
 use crate::metrics::MemoryReport;
-use crate::peer::Peer;
-use crate::rejections::RejectionReport;
-use crate::slow_requests::SlowReport;
+use crate::metrics::counters::Counters;
+use crate::metrics::rejections::RejectionReport;
+use crate::metrics::slow_requests::SlowReport;
+use crate::peers::clocks::ClockReport;
+use crate::peers::outgoing::Peer;
+use crate::server::flight::FlightReport;
 use crate::tls::CertificateReport;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

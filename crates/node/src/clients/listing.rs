@@ -6,7 +6,7 @@ use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
 use cartwheel_riak::TermFilter;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
 use crate::metrics::ListingMetrics;
 use crate::security::{Denial, Reauthorization};
 use crate::server::{ListingCall, NodeRequest};

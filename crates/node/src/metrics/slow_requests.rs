@@ -10,8 +10,8 @@ use cartwheel_core::time::Now;
 use serde::{Deserialize, Serialize};
 
 use self::traces::Trace;
-use crate::printable::printable_key;
-use crate::rejections::RejectionCounter;
+use crate::admin::printable::printable_key;
+use crate::metrics::rejections::RejectionCounter;
 
 pub(crate) use traces::Traces;
 

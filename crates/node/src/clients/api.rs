@@ -18,16 +18,16 @@ use cartwheel_store::Inspector;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::cluster::{AdminAnswer, AdminError};
+use crate::admin::cluster::{AdminAnswer, AdminError};
+use crate::admin::report::Report;
+use crate::config::web_origin::WebOrigin;
 use crate::http::status_of;
+use crate::metrics::rejections::Rejections;
 use crate::metrics::{MemoryReport, Metrics, Operation};
-use crate::rejections::Rejections;
-use crate::report::Report;
 use crate::runtime;
 use crate::security::{Gate, Origin};
 use crate::server::{ClientCall, NodeRequest, OperatorOp};
 use crate::tls::Certificates;
-use crate::web_origin::WebOrigin;
 
 /// The maximum time for a response of the server task. A commit waits for the disk. If the disk takes longer, the
 /// operator gets the error `timeout`, and the commit may still succeed.
@@ -39,7 +39,7 @@ pub(crate) struct ClientApi {
     pub inspector: Inspector,
     /// Only one task at a time may read through the whole store.
     pub inspecting: Arc<Semaphore>,
-    pub defaults: crate::current_n::CurrentN,
+    pub defaults: crate::clients::current_n::CurrentN,
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,
@@ -120,7 +120,8 @@ impl ClientApi {
     /// Runs an operator's change. It returns when the change is on this node's disk.
     pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
         let op = op.into();
-        let warning = if let OperatorOp::Core(op) = &op { crate::ignored_props::warning(op) } else { None };
+        let warning =
+            if let OperatorOp::Core(op) = &op { crate::clients::ignored_props::warning(op) } else { None };
         let answer = self.send_request(|answer| NodeRequest::Admin(op, answer)).await??;
         if let Some(warning) = warning {
             tracing::warn!("{warning}");

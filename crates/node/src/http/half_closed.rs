@@ -12,8 +12,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
+use crate::clients::write_timeout::WriteTimeoutStream;
 use crate::connection_limiter::{ConnectionPermit, ConnectionState};
-use crate::write_timeout::WriteTimeoutStream;
 
 /// The time for the response to a client that has closed its sending side. After that, the client counts as gone.
 pub(crate) const RESPONSE_TIME_MAX: Duration = Duration::from_secs(1);

@@ -90,7 +90,7 @@ impl EventLog {
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
             Event::RingChanged { version, phase } => {
-                let phase = phase.map_or("settled", crate::cluster::phase_name);
+                let phase = phase.map_or("settled", crate::admin::cluster::phase_name);
                 tracing::info!(ring = %version, phase, "the ring changed");
             }
             Event::RingSuperseded { lost, by } => {

@@ -12,8 +12,8 @@ use cartwheel_core::ring::{Partition, Phase};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::contact::Addresses;
-use crate::generation::member_id;
+use crate::peers::contact::Addresses;
+use crate::peers::generation::member_id;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {

@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
 use crate::connection_limiter::ConnectionPermit;
-use crate::stop::StopSignal;
+use crate::lifecycle::stop::StopSignal;
 
 /// A client that sends nothing for this long has probably read the response.
 const SILENCE_MAX: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 //!
 //! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
 //! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake only the caller sends
-//! frames, with one message each, unless it has come for an [inquiry](crate::inquiry).
+//! frames, with one message each, unless it has come for an [inquiry](crate::peers::inquiry).
 
 use std::io;
 
@@ -14,10 +14,10 @@ use cartwheel_wire::limits::NAME_BYTES_MAX;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 
-use crate::callers::CallerTable;
 use crate::connection_limiter::EVICTED;
-use crate::frame::{self, FrameError, FrameReader};
-use crate::saved_cluster::SavedCluster;
+use crate::peers::callers::CallerTable;
+use crate::peers::frame::{self, FrameError, FrameReader};
+use crate::peers::saved_cluster::SavedCluster;
 use crate::tls::{Proof, Transport};
 
 /// The first bytes of the protocol. HTTP and other protocols never start with them.

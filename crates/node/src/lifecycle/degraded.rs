@@ -22,8 +22,8 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, TcpStream};
 
+use crate::clients::linger::discard;
 use crate::config::Settings;
-use crate::linger::discard;
 use crate::metrics::{self, OPEN_METRICS};
 use crate::runtime::{self, JoinSet};
 

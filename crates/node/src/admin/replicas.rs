@@ -15,10 +15,10 @@ use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
-use crate::inquiry::{Directory, Question};
-use crate::printable::{printable, printable_key};
+use crate::admin::cluster::AdminError;
+use crate::admin::printable::{printable, printable_key};
+use crate::clients::api::ClientApi;
+use crate::peers::inquiry::{Directory, Question};
 use crate::server::NodeRequest;
 
 const PREVIEW_CHARS_MAX: usize = 60;

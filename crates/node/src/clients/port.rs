@@ -3,11 +3,11 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Mutex, Semaphore};
 
-use crate::client_api::ClientApi;
-use crate::client_connection::ClientConnection;
+use crate::clients::api::ClientApi;
+use crate::clients::connection::ClientConnection;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
+use crate::lifecycle::stop::StopSignal;
 use crate::security::Origin;
-use crate::stop::StopSignal;
 use crate::tls::{Proof, Transport};
 use crate::{http, pb, runtime};
 

@@ -2,7 +2,7 @@
 
 use cartwheel_core::membership::Contact;
 
-use crate::endpoint::Endpoint;
+use crate::config::endpoint::Endpoint;
 
 /// The text has the form `peer=10.0.0.1:8099,http=10.0.0.1:8098,https=10.0.0.1:8443`. A node
 /// ignores unknown fields, because a later release may add some.

@@ -12,15 +12,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
 
-use crate::callers::CallerConnection;
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, ConnectionState};
-use crate::frame::FrameReader;
-use crate::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
-use crate::inquiry::{self, INQUIRY_TIMEOUT};
-use crate::peer::Connection;
-use crate::rejections::Rejections;
-use crate::roster::{Roster, UNKNOWN_CALLERS_MAX};
+use crate::metrics::rejections::Rejections;
+use crate::peers::callers::CallerConnection;
+use crate::peers::frame::FrameReader;
+use crate::peers::handshake::{Caller, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::inquiry::{self, INQUIRY_TIMEOUT};
+use crate::peers::outgoing::Connection;
+use crate::peers::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::tls::Stream;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::handshake::Credentials;
-use crate::inquiry::{self, Question};
-use crate::peer::Peer;
+use crate::peers::handshake::Credentials;
+use crate::peers::inquiry::{self, Question};
+use crate::peers::outgoing::Peer;
 
 const MEASURE_INTERVAL: Duration = Duration::from_secs(30);
 /// The time between two looks at a peer to which there is no connection.

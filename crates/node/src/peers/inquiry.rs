@@ -16,11 +16,11 @@ use prost::Message;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::client_api::ClientApi;
-use crate::clocks::ClockReport;
-use crate::frame::{self, FrameError};
-use crate::handshake::{Credentials, HandshakeError, Intent};
-use crate::peer::{self, Connection, Peer};
+use crate::clients::api::ClientApi;
+use crate::peers::clocks::ClockReport;
+use crate::peers::frame::{self, FrameError};
+use crate::peers::handshake::{Credentials, HandshakeError, Intent};
+use crate::peers::outgoing::{self, Connection, Peer};
 use crate::runtime::{self, JoinSet};
 
 /// A node that takes longer counts as one that does not answer.
@@ -88,7 +88,7 @@ pub(crate) async fn ask(
     question: &Question,
 ) -> Result<(Bytes, ClockReport), String> {
     let exchange = async {
-        let (mut reader, mut writer) = peer::connect(peer, credentials, Intent::Inquiry).await?;
+        let (mut reader, mut writer) = outgoing::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
         let (asked_us, began) = (runtime::unix_micros(), tokio::time::Instant::now());
         send(&mut writer, question).await?;

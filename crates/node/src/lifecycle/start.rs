@@ -19,30 +19,30 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{JoinError, JoinHandle};
 use tokio::time::timeout;
 
-use crate::client_api::{BodyLimits, ClientApi};
-use crate::client_port::{ClientPort, Protocol};
+use crate::admin::report::NodeInfo;
+use crate::clients::api::{BodyLimits, ClientApi};
+use crate::clients::current_n::CurrentN;
+use crate::clients::port::{ClientPort, Protocol};
 use crate::config::Settings;
 use crate::connection_limiter::ConnectionLimiter;
-use crate::counters::CounterHistory;
-use crate::current_n::CurrentN;
-use crate::degraded;
-use crate::events::EventLog;
-use crate::flight::Flight;
-use crate::generation::base_name;
-use crate::handshake::Credentials;
-use crate::inquiry::SURVEYS_MAX;
+use crate::lifecycle::degraded;
+use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
-use crate::peer_listener::{self, Inbox};
+use crate::metrics::counters::CounterHistory;
+use crate::metrics::rejections::Rejections;
+use crate::metrics::slow_requests::SlowRequests;
 use crate::peers::Peers;
+use crate::peers::generation::base_name;
+use crate::peers::handshake::Credentials;
+use crate::peers::inquiry::SURVEYS_MAX;
+use crate::peers::listener::{self, Inbox};
+use crate::peers::saved_cluster::SavedCluster;
 use crate::planted_bugs::PlantedBug;
-use crate::rejections::Rejections;
-use crate::report::NodeInfo;
 use crate::runtime::{self, Clock, JoinSet};
-use crate::saved_cluster::SavedCluster;
 use crate::security::{Gate, SharedPolicy};
+use crate::server::events::EventLog;
+use crate::server::flight::Flight;
 use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
-use crate::slow_requests::SlowRequests;
-use crate::stop::StopSignal;
 use crate::tls::{Certificates, Transport};
 
 const NODE_REQUESTS_MAX: usize = 16;
@@ -199,7 +199,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
         peer: peer.local_addr().unwrap_or(file.peer),
         server: tokio::spawn(server.run(inputs)),
         clients: tokio::spawn(serve(ports, api, stop_signal)),
-        listener: tokio::spawn(peer_listener::run(peer, inbox)),
+        listener: tokio::spawn(listener::run(peer, inbox)),
         stop,
         server_stop,
         _watchers: watchers,

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use tokio::time::timeout;
 
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
+use crate::clients::write_timeout::WriteTimeout;
 use crate::connection_limiter::{ConnectionPermit, EVICTED};
+use crate::lifecycle::stop::StopSignal;
 use crate::security::Origin;
-use crate::stop::StopSignal;
 use crate::tls::{ByteStream, Stream, Transport, describe_io_error};
-use crate::write_timeout::WriteTimeout;
 
 pub(crate) struct ClientConnection {
     pub api: Arc<ClientApi>,

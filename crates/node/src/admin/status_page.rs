@@ -8,9 +8,9 @@ use http::HeaderValue;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
-use crate::inquiry::Question;
+use crate::admin::cluster::AdminError;
+use crate::clients::api::ClientApi;
+use crate::peers::inquiry::Question;
 use crate::server::NodeRequest;
 
 const STYLE: &str = include_str!("status_page/style.css");

@@ -8,8 +8,8 @@ use cartwheel_core::membership::Cluster;
 use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
 
 use crate::config::Settings;
-use crate::generation::base_name;
-use crate::start::open_store;
+use crate::lifecycle::start::open_store;
+use crate::peers::generation::base_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget<'a> {

@@ -7,7 +7,7 @@ use cartwheel_store::{DiskUsage, KeyCounts, ScrubProgress};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
-use crate::client_api::ClientApi;
+use crate::clients::api::ClientApi;
 use crate::runtime;
 
 const DISK_TIMEOUT: Duration = Duration::from_secs(1);

@@ -50,7 +50,7 @@ async fn wait_until_closed(stream: &mut TcpStream) {
 #[tokio::test]
 async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
-    let n2 = crate::peer::Peer::new("n2".to_owned(), address.into(), 1);
+    let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
     assert_eq!(result, Err("it does not know the node that asks".to_owned()));
     assert!(inputs.try_recv().is_err(), "the core has heard of the inquiry");

@@ -1,0 +1,10 @@
+//! Implements what the servers for HTTP and protocol buffers share: ports, connections, and the way to the server task.
+
+pub(crate) mod api;
+pub(crate) mod connection;
+pub(crate) mod current_n;
+mod ignored_props;
+pub(crate) mod linger;
+pub(crate) mod listing;
+pub(crate) mod port;
+pub(crate) mod write_timeout;
