@@ -83,7 +83,7 @@ else
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised"
 fi
-pass smoke cartwheel-sim --test=smoke
+pass smoke cartwheel-sim --test=sim -- -- smoke::
 
 echo "== result"
 outcome() { cat "$work"/pass-*/mutants.out/"$1".txt | { grep "^$2:" || true; } | sort -u; }

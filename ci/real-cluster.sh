@@ -4,11 +4,13 @@
 #
 #   ci/real-cluster.sh [short|whole] [BINARY TO UPGRADE FROM]
 #
-# `short` (the default) takes about three minutes, and `whole` about eleven. The output says SKIPPED for everything that the
-# machine does not support. Without root or iproute2, all nodes use the loopback interface, and links are not cut. Without
-# libfaketime, clocks do not jump.
+# `short` (the default) takes about three minutes, and `whole` about eleven. It needs root, iproute2 and libfaketime, and fails
+# without them: `cartwheel real` itself would leave out the faults that need them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+unshare --net ip link set lo up || { echo "network namespaces are missing: install iproute2, and run this as root"; exit 1; }
+[ -e /usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1 ] || { echo "libfaketime is missing: install faketime"; exit 1; }
 
 how=${1:-short} before=${2:-}
 cargo build --release --quiet --locked

@@ -9,7 +9,7 @@ tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
 PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH
-pip install --quiet duckdb maturin mypy pandas polars pytest pyyaml ruff urllib3
+pip install --quiet duckdb maturin mypy pandas polars pytest pytest-timeout pyyaml ruff urllib3
 command -v actionlint >/dev/null || { micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint >/dev/null && PATH=$PATH:$tools/conda/bin; }
 npm install --silent --no-package-lock --prefix ci
 
@@ -23,7 +23,7 @@ actionlint deploy/campaigns/fuzz.yml
 rm -rf "$tools/wheels"
 (cd python && maturin build --quiet --release --locked --out "$tools/wheels")
 pip install --quiet --force-reinstall --no-deps "$tools"/wheels/*.whl
-pytest --quiet -p no:cacheprovider python
+pytest --quiet --timeout 600 -p no:cacheprovider python
 node --test --test-concurrency=1 --test-timeout=600000 ci/pages/*.test.mjs
 
 if [ "${1-}" = ray ]; then

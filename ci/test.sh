@@ -1,11 +1,6 @@
 #!/usr/bin/env bash
-# Runs all tests, with cargo-nextest if it is installed. Cargo runs the doc tests, because nextest cannot.
+# Runs the README's test command. A test program that hangs is ended after 15 minutes; by then it has named the test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-if command -v cargo-nextest >/dev/null; then
-  cargo nextest run --workspace --locked --no-fail-fast
-  cargo test --workspace --locked --doc --quiet
-else
-  cargo test --workspace --locked
-fi
+cargo test --workspace --locked --no-fail-fast --config 'target."cfg(all())".runner = "timeout --verbose 15m"' "$@"

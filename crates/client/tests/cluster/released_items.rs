@@ -1,5 +1,5 @@
 //! Uses the public items of the releases 3bf0cfc and 45a35dd. All of them must exist in every later release: a renamed
-//! item leaves a deprecated alias. `crates/sim/tests/released_items.rs` does the same for the other crates.
+//! item leaves a deprecated alias. `crates/sim/tests/sim/released_items.rs` does the same for the other crates.
 
 #![allow(deprecated, unused_imports, reason = "this only checks that the names exist")]
 

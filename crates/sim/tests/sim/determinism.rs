@@ -5,7 +5,7 @@ use cartwheel_sim::{Scenario, run, run_and_spell_out, swarm};
 
 /// The expected digests of swarm seeds. Every change of the core's behaviour changes them, whether it was intended or
 /// not. `just digests` accepts an intended change. A platform or a build profile with other digests is a bug.
-const FROZEN: &str = include_str!("../../../ci/digests.txt");
+const FROZEN: &str = include_str!("../../../../ci/digests.txt");
 
 fn digest(seed: u64) -> String {
     run(&swarm::scenario(seed), seed).trace_digest
