@@ -76,7 +76,7 @@ impl World {
 
 fn scenario(size: ClusterSize, duration: Span) -> Scenario {
     let text = include_str!("cartwheel.toml");
-    let mut scenario = Scenario::parse("cartwheel.toml", text).expect("the file is right");
+    let mut scenario = Scenario::parse("cartwheel.toml", text).expect("the scenario is valid");
     scenario.duration = duration;
     scenario.cluster.nodes = size.nodes as u32;
     scenario.cluster.partitions = (size.nodes as u32 * 8).next_power_of_two();

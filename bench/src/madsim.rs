@@ -43,11 +43,11 @@ pub fn run(size: ClusterSize, operations: u64, seed: u64) -> Run {
                 let endpoint = bind(place).await;
                 task::spawn(async move { run_node(&endpoint, size, place).await });
             });
-            bound.await.expect("nobody stops it");
+            bound.await.expect("the task is not cancelled");
         }
         let place = size.clients_place();
         let clients = async move { run_clients(&bind(place).await, size, operations).await };
-        host(place).spawn(clients).await.expect("nobody stops it");
+        host(place).spawn(clients).await.expect("the task is not cancelled");
         began.elapsed().as_nanos() as u64
     });
     Run { messages: operations * MESSAGES_PER_OPERATION, events: None, simulated_ns }

@@ -79,7 +79,7 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     inject_faults(&mut cluster, &plan).await;
     shop.close();
     for visit in visits {
-        visit.await.expect("nobody stops the clients");
+        visit.await.expect("the clients' task is not cancelled");
     }
     trace.tell("the faults are over");
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);

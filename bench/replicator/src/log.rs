@@ -33,7 +33,7 @@ impl Log {
     }
 
     pub fn add(&self, key: &[u8], value: &[u8], waiter: Waiter) {
-        let mut batch = self.0.batch.lock().expect("the writer does not panic with the batch in its hands");
+        let mut batch = self.0.batch.lock().expect("the writer does not panic while it holds the lock");
         batch.bytes.put_u32(value.len() as u32);
         batch.bytes.put_u8(key.len() as u8);
         batch.bytes.extend_from_slice(key);
@@ -47,9 +47,11 @@ impl Log {
 
 fn write(shared: &SharedBatch, mut file: File, synced: &UnboundedSender<Vec<Waiter>>) {
     loop {
-        let batch = shared.batch.lock().expect("nobody panics who adds");
-        let mut batch =
-            shared.filled.wait_while(batch, |it| it.waiters.is_empty()).expect("nobody panics who adds");
+        let batch = shared.batch.lock().expect("no thread panics while it appends");
+        let mut batch = shared
+            .filled
+            .wait_while(batch, |it| it.waiters.is_empty())
+            .expect("no thread panics while it appends");
         let Batch { bytes, waiters } = std::mem::take(&mut *batch);
         drop(batch);
         if let Err(error) = file.write_all(&bytes).and_then(|()| file.sync_data()) {

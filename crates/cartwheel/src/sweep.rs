@@ -117,7 +117,7 @@ fn run_shard(args: &SweepArgs, plan: &Plan) -> Vec<Vec<Cell>> {
     let planned = args.shard.unwrap_or(Shard::WHOLE).count(&(0..plan.runs));
     let (bar, watch) = (progress_bar(Some(planned), template), Watch::default());
     let (lines, next) = (Mutex::new(OrderedLines::new(runs.clone())), Mutex::new(runs));
-    let take_run = || next.lock().expect("no thread panics while it takes one").next();
+    let take_run = || next.lock().expect("no thread panics while it takes a run").next();
     let show = |(run, row): &(u64, Vec<Cell>)| {
         bar.inc(1);
         if args.json {

@@ -238,7 +238,10 @@ mod tests {
         let history = history(&[write(1, &[], acked), write(2, &[1], acked), delete(3, &[2], acked)]);
         let judged = |held: &[&[u64]]| check_history(&history, &copies(held), &Explanations::NONE);
         assert!(judged(&[&[3], &[3]]).is_green());
-        assert!(judged(&[&[], &[]]).is_green(), "a reaped tombstone takes what it had seen with it");
+        assert!(
+            judged(&[&[], &[]]).is_green(),
+            "the writes that a reaped tombstone had replaced are not lost"
+        );
         let back = judged(&[&[1], &[1]]);
         let lost: Vec<WriteId> = back.lost.iter().map(|lost| lost.write.id).collect();
         assert_eq!(lost, [WriteId(2), WriteId(3)], "the delete is undone, and the write before it is gone");
@@ -268,7 +271,7 @@ mod tests {
         assert_eq!(
             check_history(&beside, &copies(&[&[], &[]]), &Explanations::NONE).lost.len(),
             1,
-            "w2 was beside it"
+            "w2 was concurrent with it"
         );
         let refused = history(&[write(1, &[], acked), delete(2, &[1], Outcome::Refused)]);
         assert_eq!(check_history(&refused, &copies(&[&[], &[]]), &Explanations::NONE).lost.len(), 1);

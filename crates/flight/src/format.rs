@@ -47,7 +47,7 @@ impl FrameEncoder {
             self.uncompressed -= 1;
             write_literals(plain, block)
         } else {
-            let compressed = lz4_flex::block::compress_into(plain, block).expect("there is room");
+            let compressed = lz4_flex::block::compress_into(plain, block).expect("there is enough space");
             if is_large && compressed > plain.len() / 4 * 3 {
                 self.uncompressed = UNCOMPRESSED_FRAMES;
             }

@@ -102,7 +102,7 @@ fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, o
             frame::put(out, &RpbPutResp { vclock, ..RpbPutResp::default() });
         }
         (code::INDEX_REQ, _) => frame::put(out, &RpbIndexResp::default()),
-        (other, _) => panic!("nobody should ask {other}"),
+        (other, _) => panic!("unexpected request {other}"),
     }
     true
 }
@@ -223,9 +223,9 @@ fn one_reachable_node_is_enough_and_none_is_an_error() {
     let targets: Target = format!("{unreachable},{}", mock.address).parse().expect("a target");
     let notes = Mutex::new(0);
     let noted =
-        |event: Event| *notes.lock().expect("nobody panics") += u8::from(matches!(event, Event::Note(_)));
+        |event: Event| *notes.lock().expect("no task panics") += u8::from(matches!(event, Event::Note(_)));
     let (report, _) = run(&targets, &plan("c", 100), &noted).expect("a report");
     assert_eq!((report.operations, report.failed), (100, 0));
     assert!(report.errors.keys().all(|why| why.starts_with("no connection")), "{:?}", report.errors);
-    assert_eq!(*notes.lock().expect("nobody panics"), 1);
+    assert_eq!(*notes.lock().expect("no task panics"), 1);
 }

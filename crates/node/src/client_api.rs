@@ -250,9 +250,9 @@ mod tests {
     #[test]
     fn bodies_share_a_memory_limit_and_release_their_memory() {
         let bodies = BodyLimits::new(8, 10, Duration::from_secs(1));
-        let first = bodies.reserve(8).expect("room");
+        let first = bodies.reserve(8).expect("the memory is reserved");
         assert_eq!(bodies.reserve(8).map(drop), Err(10));
-        let second = bodies.reserve(2).expect("room");
+        let second = bodies.reserve(2).expect("the memory is reserved");
         drop(first);
         assert!(bodies.reserve(8).is_ok());
         drop(second);

@@ -148,7 +148,10 @@ mod tests {
             send("/health").await.read_to_string(&mut response).await.expect("answered");
             assert!(response.starts_with("HTTP/1.1 200"), "{response}");
         }
-        assert!(timeout(Duration::from_millis(20), waiting.read_u8()).await.is_err(), "it has to wait");
+        assert!(
+            timeout(Duration::from_millis(20), waiting.read_u8()).await.is_err(),
+            "the connection must wait"
+        );
         call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 })).expect("the node waits");
         response.clear();
         waiting.read_to_string(&mut response).await.expect("answered");

@@ -617,7 +617,7 @@ mod tests {
             [r#"{"node":"n2","change":"set","zone":"east"}"#, r#"{"node":"n2","change":"set","weight":3}"#]
         {
             let report: ChangeReport = serde_json::from_str(json).expect("a change");
-            let (node, change) = report.to_change(&cluster).expect("understood");
+            let (node, change) = report.to_change(&cluster).expect("the request is valid");
             cluster.stage(n2, node, change).expect("staged");
         }
         assert_eq!(cluster.staged.value[&n2], Change::Reshare(Share { weight: 3, zone: "east".to_owned() }));

@@ -515,9 +515,9 @@ mod tests {
         let file = parse(&text).expect("valid");
         let resolved = file.clone().resolve(Path::new("/etc/n1"));
         assert_eq!(resolved.security.as_deref(), Some(Path::new("/etc/n1/users.toml")));
-        let tls = resolved.tls.as_ref().expect("there");
+        let tls = resolved.tls.as_ref().expect("TLS is configured");
         assert_eq!([&tls.ca, &tls.key], [Path::new("/etc/n1/../ca.pem"), Path::new("/keys/n1.key")]);
-        let client_tls = resolved.client_tls.as_ref().expect("there");
+        let client_tls = resolved.client_tls.as_ref().expect("TLS is configured");
         assert_eq!(client_tls.client_ca.as_deref(), Some(Path::new("/etc/n1/ca.pem")));
         assert_eq!(resolved.relative_to(Path::new("/etc/n1")), file);
         assert_eq!(parse(&toml::to_string(&file).expect("serializable")), Ok(file));

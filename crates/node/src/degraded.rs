@@ -154,7 +154,7 @@ mod tests {
     use crate::config::{ConfigFile, Member};
 
     async fn get(address: SocketAddr, path: &str) -> String {
-        let mut stream = TcpStream::connect(address).await.expect("it listens");
+        let mut stream = TcpStream::connect(address).await.expect("the degraded node accepts connections");
         let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut response = String::new();
@@ -170,7 +170,7 @@ mod tests {
         let client = async move {
             let responses =
                 [get(address, "/health").await, get(address, "/ready").await, get(address, "/metrics").await];
-            opened.send(()).expect("it still waits");
+            opened.send(()).expect("the receiver is still waiting");
             responses
         };
         let member = Member::new("n1".to_owned(), address);

@@ -54,9 +54,12 @@ pub fn hello(bytes: &[u8]) {
     let mut sent = Vec::new();
     let result = pin!(credentials.answer(&Proof::NoTls, &mut reader, &mut sent));
     let result = result.poll(&mut Context::from_waker(Waker::noop()));
-    let Poll::Ready(result) = result else { panic!("all bytes are there, and it waits") };
+    let Poll::Ready(result) = result else { panic!("the read is pending although all bytes have arrived") };
     if let Ok(caller) = result {
-        assert!(!caller.name.is_empty() && caller.name != "n2", "nobody calls itself");
+        assert!(
+            !caller.name.is_empty() && caller.name != "n2",
+            "a peer has a name, and not that of this node"
+        );
     }
 }
 
@@ -105,7 +108,7 @@ pub fn pb(bytes: &[u8]) {
         let request = match Request::read(frame) {
             Ok(request) => request,
             Err(refusal) => {
-                assert_eq!(refusal.message().errcode, 0, "as Riak has it");
+                assert_eq!(refusal.message().errcode, 0, "the error code is 0, as in Riak");
                 continue;
             }
         };

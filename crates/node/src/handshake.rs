@@ -378,7 +378,9 @@ mod tests {
     #[tokio::test]
     async fn an_older_release_gets_no_question() {
         let mut answer = Vec::new();
-        send(&mut answer, &Answer { version: Some(1), ..Answer::default() }).await.expect("room");
+        send(&mut answer, &Answer { version: Some(1), ..Answer::default() })
+            .await
+            .expect("the write succeeds");
         let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
         let result =
             credentials("shop", "n1").call("n2", Intent::Inquiry, &mut reader, &mut Vec::new()).await;

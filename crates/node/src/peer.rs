@@ -402,7 +402,7 @@ mod tests {
         let (reader, mut writer) = tokio::io::split(&mut stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
         credentials("n2").answer(&Proof::NoTls, &mut reader, &mut writer).await.expect("a peer");
-        let payload = reader.next().await.expect("a frame").expect("not the end");
+        let payload = reader.next().await.expect("a frame").expect("the stream has not ended");
         (cartwheel_wire::decode_message(payload).expect("a message"), stream)
     }
 
@@ -452,7 +452,7 @@ mod tests {
         let reader = tokio::spawn(async move {
             for _ in 0..10 {
                 tokio::time::sleep(WRITE_TIMEOUT / 2).await;
-                peer.read_exact(&mut [0; 10_000]).await.expect("there is more");
+                peer.read_exact(&mut [0; 10_000]).await.expect("the stream has not ended");
             }
             peer
         });
@@ -482,8 +482,12 @@ mod tests {
     #[tokio::test]
     async fn a_peer_that_has_come_back_ends_the_backoff() {
         let peer = Peer::new("n2".to_owned(), std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into(), 2);
-        assert_eq!(peer.pause(BACKOFF_MIN).await, BACKOFF_MIN * 2, "waited, and more the next time");
+        assert_eq!(peer.pause(BACKOFF_MIN).await, BACKOFF_MIN * 2, "the backoff doubles after a full pause");
         peer.retry_now();
-        assert_eq!(peer.pause(BACKOFF_MAX).await, BACKOFF_MIN, "not waited, and as after the first failure");
+        assert_eq!(
+            peer.pause(BACKOFF_MAX).await,
+            BACKOFF_MIN,
+            "the pause ends early, and the backoff is reset"
+        );
     }
 }

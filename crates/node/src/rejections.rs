@@ -91,14 +91,14 @@ mod tests {
         let logged = (0..1_000).filter(|_| rejections.count().is_some()).count();
         assert_eq!(logged, 20);
         tokio::time::advance(3 * LOG_INTERVAL).await;
-        assert_eq!(rejections.count(), Some(980), "tells how many were not written");
+        assert_eq!(rejections.count(), Some(980), "the count of unlogged rejections is returned");
         assert_eq!([rejections.count(), rejections.count(), rejections.count()], [Some(0), Some(0), None]);
         assert_eq!(rejections.total(), 1_004);
         tokio::time::advance(1_000 * LOG_INTERVAL).await;
         assert_eq!(
             (0..100).filter(|_| rejections.count().is_some()).count(),
             20,
-            "and no more at once than before"
+            "a burst still has at most 20 log lines"
         );
     }
 }

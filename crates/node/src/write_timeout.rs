@@ -110,15 +110,18 @@ mod tests {
             let mut read = 0;
             while read < 100_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;
-                read += client.read(&mut [0; 10_000]).await.expect("there is more");
+                read += client.read(&mut [0; 10_000]).await.expect("the stream has not ended");
             }
             client
         });
-        node.write_all(&[0; 100_000]).await.expect("it reads");
+        node.write_all(&[0; 100_000]).await.expect("the write succeeds while the other side reads");
         let client = reader.await.expect("no panic");
         tokio::time::sleep(100 * TIMEOUT).await;
-        node.write_all(&[0; 10_000]).await.expect("whoever is asked for nothing may be silent");
-        let error = node.write_all(&[0; 10_000]).await.expect_err("it reads nothing");
+        node.write_all(&[0; 10_000]).await.expect("idle time does not count towards the write timeout");
+        let error = node
+            .write_all(&[0; 10_000])
+            .await
+            .expect_err("the write times out if the other side does not read");
         assert_eq!(error.to_string(), "the client has not read its response for 1000 ms");
         drop(client);
     }

@@ -113,7 +113,7 @@ mod tests {
 
     fn random_numbers(random_numbers: &[f64]) -> impl FnMut() -> f64 {
         let mut random_numbers = random_numbers.iter().copied();
-        move || random_numbers.next().expect("no more is drawn")
+        move || random_numbers.next().expect("the test provides enough random numbers")
     }
 
     #[test]

@@ -110,7 +110,7 @@ fn request(node: SocketAddr, ask: &OutgoingRequest) -> http::Result<Request<Byte
             match value {
                 Value::Data(bytes) => (Method::PUT, context, bytes.clone()),
                 Value::Tombstone => (Method::DELETE, context, Bytes::new()),
-                Value::DataType(_) => unreachable!("nobody writes a data type as a whole"),
+                Value::DataType(_) => unreachable!("no client puts the whole state of a data type"),
             }
         }
     };

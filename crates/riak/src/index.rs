@@ -284,17 +284,17 @@ mod tests {
     fn queries_are_parsed_or_refused_with_riaks_texts() {
         let parse = |field: &str, selector| IndexRequest::new(bucket(), field.as_bytes(), &selector);
         let range = |from: &'static str, to: &'static str| TermSelector::Range(from.into(), to.into());
-        let of_terms = parse("n_int", range("1", "9")).expect("understood");
+        let of_terms = parse("n_int", range("1", "9")).expect("the request is valid");
         assert!(of_terms.has_terms);
         let span = Span { from: int("1"), to: Some(int("9")) };
         assert_eq!(of_terms.query, Query::Index { bucket: bucket(), field: "n_int".into(), span });
-        assert!(!parse("n_int", TermSelector::Eq("1".into())).expect("understood").has_terms);
-        let keys = parse("$key", range("a", "c")).expect("understood");
+        assert!(!parse("n_int", TermSelector::Eq("1".into())).expect("the request is valid").has_terms);
+        let keys = parse("$key", range("a", "c")).expect("the request is valid");
         let span = Span { from: "a".into(), to: Some("c".into()) };
         assert_eq!(keys.query, Query::Keys { bucket: bucket(), span });
-        let all = parse("$bucket", TermSelector::Eq("b".into())).expect("understood");
+        let all = parse("$bucket", TermSelector::Eq("b".into())).expect("the request is valid");
         assert_eq!(all.query, Query::Keys { bucket: bucket(), span: Span::default() });
-        let error = |field, selector| parse(field, selector).expect_err("makes no sense").to_string();
+        let error = |field, selector| parse(field, selector).expect_err("the input is invalid").to_string();
         assert_eq!(error("f_bad", TermSelector::Eq("1".into())), "{unknown_field_type,<<\"f_bad\">>}");
         let parsing = error("n_int", TermSelector::Eq("abc".into()));
         assert_eq!(parsing, "{field_parsing_failed,{<<\"n_int\">>,<<\"abc\">>}}");

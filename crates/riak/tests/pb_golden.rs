@@ -197,7 +197,7 @@ cartwheel_laws::laws! {
             Request::Index(message) => frame::put(&mut bytes, message.as_ref()),
             _ => return true,
         }
-        let frame = frame::take(&mut bytes, 1 << 20).expect("a frame").expect("a whole one");
+        let frame = frame::take(&mut bytes, 1 << 20).expect("a frame").expect("the frame is complete");
         bytes.is_empty() && Request::read(frame) == Ok(request)
     }
 }

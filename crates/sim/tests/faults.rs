@@ -79,7 +79,10 @@ fn a_second_loss_is_within_the_budget_only_if_it_waits_for_healing() {
     assert!(is_covered(&[&first, &after("healed")]));
     assert!(!is_covered(&[&first, &after("started")]));
     assert!(!is_covered(&[&first, &wipe("1s", 2)]));
-    assert!(!is_covered(&[&first, &after("healed"), &wipe("2s", 1)]), "nobody knows when n2 has healed");
+    assert!(
+        !is_covered(&[&first, &after("healed"), &wipe("2s", 1)]),
+        "the time at which n2 has healed is unknown"
+    );
 }
 
 #[test]

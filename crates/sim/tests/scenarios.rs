@@ -128,7 +128,7 @@ fn the_expected_oracles_detect_each_planted_bug() {
     }
     let mut all: Vec<String> = Flaw::ALL.iter().map(Flaw::to_string).collect();
     all.sort();
-    assert_eq!(shown, all, "each piece has a scenario");
+    assert_eq!(shown, all, "each planted bug has a scenario");
 }
 
 /// Each of these scenarios shows the purpose of an oracle, a switch or a fault of the simulator. It must be green

@@ -14,7 +14,7 @@ fn check_shrinking(flaw: Flaw, scenario: Scenario, seed: u64, runs_max: u64) {
         runs.set(runs.get() + 1);
         runs.get() < runs_max
     };
-    let shrunk = shrink(&scenario, seed, &within).expect("it fails");
+    let shrunk = shrink(&scenario, seed, &within).expect("the run fails");
     let small = &shrunk.scenario;
     let nodes = small.cluster.nodes + small.cluster.spares;
     assert!(nodes <= 5 && small.fault.len() <= 3 && small.visit.len() <= 10, "{small:?}");

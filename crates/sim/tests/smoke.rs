@@ -47,7 +47,7 @@ fn fixed_bugs_do_not_return() {
 #[test]
 fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     for (file, scenario) in scenarios("museum") {
-        let piece = museum::show(&scenario).expect("it is a museum piece");
+        let piece = museum::show(&scenario).expect("the planted bug is in the museum");
         assert!(piece.is_as_expected(), "{}: {piece:?}", file.display());
     }
 }

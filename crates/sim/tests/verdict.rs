@@ -107,7 +107,7 @@ fn a_replay_can_stop_in_the_phase_of_rest() {
 fn a_shrunk_run_fails_although_it_has_enough_time() {
     let activate = "[[fault]]\nset_type = { at = \"1s\", node = 1, name = \"none\", step = \"activate\" }";
     let failing = scenario("duration = \"3s\"\nsettle = \"30s\"", &format!("{CARTS}{activate}"));
-    let shrunk = shrink(&failing, 1, &|| true).expect("it fails");
+    let shrunk = shrink(&failing, 1, &|| true).expect("the run fails");
     let with_time = Scenario { settle: failing.settle, ..shrunk.scenario.clone() };
     assert_eq!(Symptom::of(&run(&with_time, shrunk.report.seed)), Some(shrunk.symptom));
 }

@@ -168,7 +168,7 @@ mod tests {
         let copied = engine_of_backup.copy_via(&with_suffix(&to, PARTIAL), &to);
         assert!(matches!(copied, Err(BackupError::Closed)), "{copied:?}");
         drop(engine_of_backup);
-        Store::set_aside(&dir).expect("nobody uses it");
+        Store::set_aside(&dir).expect("the directory is not locked");
         assert!(!dir.exists());
     }
 }

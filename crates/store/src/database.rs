@@ -270,7 +270,7 @@ impl Database {
 
     #[cfg(test)]
     pub fn flush(&self) {
-        self.shared.freeze().expect("there is room");
+        self.shared.freeze().expect("there is enough space");
         self.shared.wait_for_flush();
     }
 

@@ -141,7 +141,11 @@ mod tests {
         let (mut shortage, begin) = (Shortage::default(), Instant::now());
         let mut note = |is_short, seconds| shortage.note(is_short, begin + Duration::from_secs(seconds));
         assert_eq!([note(false, 0), note(true, 1), note(true, 2)], [None, Some(true), None]);
-        assert_eq!([note(false, 3), note(true, 4), note(false, 5)], [None; 3], "there was room for a moment");
+        assert_eq!(
+            [note(false, 3), note(true, 4), note(false, 5)],
+            [None; 3],
+            "there was enough free space for a moment"
+        );
         assert_eq!([note(false, 14), note(false, 15), note(false, 16)], [None, Some(false), None]);
         assert_eq!(note(true, 17), Some(true));
     }

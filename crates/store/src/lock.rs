@@ -64,13 +64,13 @@ mod tests {
         let parent = tempfile::tempdir().expect("a directory");
         let dir = parent.path().join("data");
         fs::create_dir(&dir).expect("created");
-        let old = DirectoryLock::acquire(&dir).expect("nobody uses it");
+        let old = DirectoryLock::acquire(&dir).expect("the directory is not locked");
         thread::scope(|scope| {
             let waiting = scope.spawn(|| DirectoryLock::acquire_within(&dir, Duration::from_millis(300)));
             thread::sleep(Duration::from_millis(50));
             fs::rename(&dir, parent.path().join("data.old-1")).expect("renamed");
             fs::create_dir(&dir).expect("created");
-            let _new = DirectoryLock::acquire(&dir).expect("nobody uses the new one");
+            let _new = DirectoryLock::acquire(&dir).expect("the new directory is not locked");
             drop(old);
             let locked = waiting.join().expect("no panic");
             assert!(locked.is_err(), "two processes would use the new directory");

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     fn mode(dir: &Path) -> u32 {
-        fs::metadata(dir).expect("there").mode() & 0o7777
+        fs::metadata(dir).expect("the path exists").mode() & 0o7777
     }
 
     #[test]
@@ -55,7 +55,7 @@ mod tests {
         let dir = place.path().join("n1/data");
         create_private_directory(&dir).expect("created");
         assert_eq!(mode(&dir), 0o700);
-        fs::set_permissions(&dir, Permissions::from_mode(0o755)).expect("it is ours");
+        fs::set_permissions(&dir, Permissions::from_mode(0o755)).expect("the test owns the directory");
         create_private_directory(&dir).expect("there is nothing to do");
         assert_eq!(mode(&dir), 0o755);
     }
@@ -63,10 +63,10 @@ mod tests {
     #[test]
     fn the_mode_of_an_existing_directory_is_changed_once() {
         let dir = tempfile::tempdir().expect("a directory");
-        fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("it is ours");
-        assert_eq!(make_private(dir.path()).expect("it is ours"), Some(0o755));
+        fs::set_permissions(dir.path(), Permissions::from_mode(0o755)).expect("the test owns the directory");
+        assert_eq!(make_private(dir.path()).expect("the test owns the directory"), Some(0o755));
         assert_eq!(mode(dir.path()), 0o700);
-        assert_eq!(make_private(dir.path()).expect("it is ours"), None);
+        assert_eq!(make_private(dir.path()).expect("the test owns the directory"), None);
         restrict_access(&dir.path().join("missing"));
     }
 }

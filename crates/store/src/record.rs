@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_format_does_not_change() {
         let record = Record::default();
-        let encoded = encode_with_checksum(b"k", &record).expect("small");
+        let encoded = encode_with_checksum(b"k", &record).expect("the record is within the size limit");
         assert_eq!(encoded, GOLDEN);
         assert_eq!(decode_with_checksum(b"k", &encoded.into()), Ok(record));
     }
@@ -70,7 +70,9 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_is_detected() {
-        let encoded = Bytes::from(encode_with_checksum(b"k", &Record::default()).expect("small"));
+        let encoded = Bytes::from(
+            encode_with_checksum(b"k", &Record::default()).expect("the record is within the size limit"),
+        );
         for bit in 0..encoded.len() * 8 {
             let mut flipped = encoded.to_vec();
             flipped[bit / 8] ^= 1 << (bit % 8);

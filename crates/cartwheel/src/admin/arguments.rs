@@ -73,7 +73,8 @@ mod tests {
         let options = ["password=Test=1234", "groups=a,group/b"].map(str::to_owned);
         let role = role("user/alice", &options).expect("options");
         assert_eq!(role.name, "alice");
-        let hash: cartwheel_node::PasswordHash = role.password_hash.expect("given").parse().expect("a hash");
+        let hash: cartwheel_node::PasswordHash =
+            role.password_hash.expect("the role has a password").parse().expect("a hash");
         assert!(hash.matches("Test=1234"));
         assert_eq!(role.groups, Some(["a", "b"].map(str::to_owned).into()));
         assert!(super::role("alice", &["colour=red".to_owned()]).is_err());

@@ -156,17 +156,18 @@ mod tests {
     fn keys_are_private_and_existing_files_are_kept() {
         let dir = tempfile::tempdir().expect("a directory");
         Authority::make(dir.path(), 1).expect("made");
-        let authority = Authority::open(dir.path()).expect("there");
+        let authority = Authority::open(dir.path()).expect("the authority exists");
         let issue = || authority.issue("n1", Some(&["127.0.0.1".to_owned()]), 1, dir.path());
         let files = issue().expect("issued");
-        let mode = |path: &Path| std::fs::metadata(path).expect("there").permissions().mode() & 0o777;
+        let mode =
+            |path: &Path| std::fs::metadata(path).expect("the path exists").permissions().mode() & 0o777;
         assert_eq!(mode(&files[1]) & 0o077, 0);
         assert_eq!(mode(&dir.path().join("ca.key")) & 0o077, 0);
 
-        let key = read(&files[1]).expect("there");
-        let why = issue().expect_err("not twice");
+        let key = read(&files[1]).expect("the path exists");
+        let why = issue().expect_err("an existing certificate is not overwritten");
         assert!(why.ends_with("n1.pem: already exists, and is not overwritten"), "{why}");
-        assert_eq!(read(&files[1]).expect("there"), key);
+        assert_eq!(read(&files[1]).expect("the path exists"), key);
         assert!(Authority::make(dir.path(), 1).is_err());
     }
 
@@ -212,16 +213,17 @@ mod tests {
         ] {
             let why = issue_in(dir.path(), host).expect_err(words);
             assert!(why.contains(words), "{why}");
-            assert_eq!(fs::read_dir(dir.path()).expect("there").count(), 2, "{why}");
+            assert_eq!(fs::read_dir(dir.path()).expect("the path exists").count(), 2, "{why}");
         }
     }
 
     #[test]
     fn a_certificate_expires_with_its_authority_which_need_not_be_the_first_in_its_file() {
         let (old, new) = (foreign_authority(|_| {}), foreign_authority(|it| it.not_after += DAY));
-        let [old_pem, new_pem] = [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("there"));
+        let [old_pem, new_pem] =
+            [&old, &new].map(|dir| read(&dir.path().join("ca.pem")).expect("the path exists"));
         fs::write(new.path().join("ca.pem"), old_pem + &new_pem).expect("written");
-        let issued = read(&issue_in(new.path(), "::1").expect("issued")[0]).expect("there");
+        let issued = read(&issue_in(new.path(), "::1").expect("issued")[0]).expect("the path exists");
         let expires = |text: &str| {
             let (_, pem) = x509_parser::pem::parse_x509_pem(text.as_bytes()).expect("PEM");
             pem.parse_x509().expect("a certificate").validity().not_after
@@ -233,7 +235,7 @@ mod tests {
     fn invalid_names_are_refused() {
         let dir = tempfile::tempdir().expect("a directory");
         Authority::make(dir.path(), 1).expect("made");
-        let authority = Authority::open(dir.path()).expect("there");
+        let authority = Authority::open(dir.path()).expect("the authority exists");
         for name in ["", "ca", "../n1", "n 1", "riak@127.0.0.1"] {
             assert!(authority.issue(name, Some(&[]), 1, dir.path()).is_err(), "{name:?}");
         }

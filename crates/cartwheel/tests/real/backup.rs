@@ -29,7 +29,11 @@ pub fn assert_private(path: &Path) {
     match fs::read_dir(path) {
         Ok(entries) => entries.for_each(|entry| assert_private(&entry.expect("an entry").path())),
         Err(_) => {
-            assert_eq!(fs::metadata(path).expect("there").permissions().mode() & 0o777, 0o600, "{path:?}");
+            assert_eq!(
+                fs::metadata(path).expect("the path exists").permissions().mode() & 0o777,
+                0o600,
+                "{path:?}"
+            );
         }
     }
 }
@@ -75,7 +79,7 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
         assert_eq!(kept.values(), ["kept"], "{}", path(key));
     }
     write_all(&cluster, "after");
-    assert!(!cluster.nodes.iter().any(Node::has_set_data_aside), "nobody knows better than the backups");
+    assert!(!cluster.nodes.iter().any(Node::has_set_data_aside), "no restored node is taken for an old copy");
 }
 
 #[test]
@@ -160,7 +164,7 @@ fn a_backup_can_become_a_new_cluster_that_the_original_rejects() {
     });
     assert!(
         !original.nodes.iter().chain(&copies).any(Node::has_set_data_aside),
-        "nobody lost anything to the other"
+        "no node of either cluster has put its data aside"
     );
 }
 

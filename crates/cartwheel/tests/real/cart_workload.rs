@@ -59,11 +59,11 @@ impl CartWorkload {
     }
 
     pub fn acknowledged_count(&self) -> usize {
-        self.history.lock().expect("whole").acked().count()
+        self.history.lock().expect("the lock is not poisoned").acked().count()
     }
 
     pub fn failed_requests(&self) -> Vec<Vec<String>> {
-        self.failed_requests.lock().expect("whole").clone()
+        self.failed_requests.lock().expect("the lock is not poisoned").clone()
     }
 
     pub fn start(&self) -> StopGuard<'_> {
@@ -87,7 +87,7 @@ impl CartWorkload {
         good: &[u16],
         request: impl Fn(SocketAddr) -> std::io::Result<Response>,
     ) -> Option<Response> {
-        let first = usize::try_from(turn).expect("small");
+        let first = usize::try_from(turn).expect("the number fits");
         let mut results = Vec::new();
         for attempt in 0..self.attempts {
             let node = (first + attempt) % self.nodes.len();
@@ -101,7 +101,7 @@ impl CartWorkload {
             let ended = self.began.elapsed();
             results.push(format!("node {node}, from {started:?} to {ended:?}: {result}"));
         }
-        self.failed_requests.lock().expect("whole").push(results);
+        self.failed_requests.lock().expect("the lock is not poisoned").push(results);
         None
     }
 
@@ -117,7 +117,7 @@ impl CartWorkload {
         let written = self
             .try_nodes(turn / 2, &[204], |node| put_as(node, &path(cart), &request, current.vclock(), &body));
         let own = |version: &Vec<u64>| WriteId(*version.last().expect("an id"));
-        self.history.lock().expect("whole").record(Operation {
+        self.history.lock().expect("the lock is not poisoned").record(Operation {
             id: WriteId(id),
             client,
             key: path(cart),
@@ -125,7 +125,7 @@ impl CartWorkload {
             seen: versions.iter().map(own).collect(),
             what: format!("adds item {id}"),
             outcome: if written.is_some() { Outcome::Acked } else { Outcome::Unknown },
-            ended_ns: u64::try_from(self.began.elapsed().as_nanos()).expect("a short test"),
+            ended_ns: u64::try_from(self.began.elapsed().as_nanos()).expect("the duration fits into 64 bits"),
             acked_by: Vec::new(),
         });
     }
@@ -133,7 +133,7 @@ impl CartWorkload {
     /// Checks that each node has every acknowledged write, or a later write that had seen it. It returns the number of
     /// acknowledged writes.
     pub fn assert_no_write_lost(self, nodes: &[&Node]) -> u64 {
-        let history = self.history.into_inner().expect("whole");
+        let history = self.history.into_inner().expect("the lock is not poisoned");
         let verdict = check_history(&history, &copies(nodes), &Explanations::NONE);
         // Old versions that reappear are not checked. They are allowed if a request was executed twice, which a client cannot detect.
         assert!(verdict.lost.is_empty() && verdict.diverged.is_empty(), "{verdict:#?}");

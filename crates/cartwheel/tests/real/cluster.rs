@@ -121,7 +121,7 @@ impl Node {
 
     /// Returns the resident memory of the process in bytes.
     pub fn memory(&self) -> u64 {
-        let id = self.child.as_ref().expect("it runs").id();
+        let id = self.child.as_ref().expect("the node is running").id();
         let status = fs::read_to_string(format!("/proc/{id}/status")).expect("Linux");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("a size");
         line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
@@ -154,7 +154,7 @@ impl Node {
     }
 
     fn pid(&self) -> Pid {
-        let child = self.child.as_ref().expect("it runs");
+        let child = self.child.as_ref().expect("the node is running");
         Pid::from_raw(child.id().try_into().expect("a pid")).expect("a pid")
     }
 
@@ -185,7 +185,7 @@ impl Node {
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             child.kill().expect("killed");
-            child.wait().expect("buried");
+            child.wait().expect("the process has exited");
         }
     }
 
@@ -228,8 +228,8 @@ impl Node {
     /// Sends SIGTERM, and waits for the process to end.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
-        let mut child = self.child.take().expect("it runs");
-        child.wait().expect("buried")
+        let mut child = self.child.take().expect("the node is running");
+        child.wait().expect("the process has exited")
     }
 
     pub fn status(&self) -> serde_json::Value {

@@ -11,8 +11,12 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
         let headers = [("Content-Type", "text/plain"), header];
         send(cluster.http(0), method, path, &headers, body).expect("answered")
     };
-    assert_eq!(send_with("PUT", ("If-Match", "*"), "one").status, 412, "there is nothing yet");
-    assert_eq!(send_with("PUT", ("If-None-Match", "\"t\""), "one").status, 204, "nor is it that one");
+    assert_eq!(send_with("PUT", ("If-Match", "*"), "one").status, 412, "the key does not exist yet");
+    assert_eq!(
+        send_with("PUT", ("If-None-Match", "\"t\""), "one").status,
+        204,
+        "a missing key matches no tag"
+    );
     let current = get(cluster.http(1), path).expect("answered");
     let (tag, vclock) = (current.header("etag").expect("a tag"), current.vclock().expect("a context"));
     for header in [
@@ -27,8 +31,8 @@ fn writes_and_deletes_with_a_false_condition_are_refused() {
     let headers = [("Content-Type", "text/plain"), ("If-Match", tag), ("X-Riak-Vclock", vclock)];
     assert_eq!(send(cluster.http(2), "PUT", path, &headers, "two").expect("answered").status, 204);
     let mismatch = send(cluster.http(1), "GET", path, &[("If-Match", tag)], "").expect("answered");
-    assert_eq!(mismatch.status, 412, "a reader may demand it, too");
-    assert_eq!(send_with("DELETE", ("If-Match", tag), "").status, 412, "it is another now");
+    assert_eq!(mismatch.status, 412, "the condition also applies to a get");
+    assert_eq!(send_with("DELETE", ("If-Match", tag), "").status, 412, "the ETag has changed");
     let tag = get(cluster.http(0), path).expect("answered").header("etag").expect("a tag").to_owned();
     assert_eq!(send_with("DELETE", ("If-Match", &tag), "").status, 204);
     assert_eq!(get(cluster.http(1), path).expect("answered").status, 404);

@@ -35,11 +35,11 @@ fn a_delete_removes_only_the_versions_in_its_context() {
     assert_eq!(deleted.status, 204, "{deleted:?}");
     let deleted = get(cluster.http(2), cart).expect("answered");
     assert_eq!((deleted.status, deleted.header("x-riak-deleted")), (404, Some("true")));
-    assert!(deleted.vclock().is_some(), "what was deleted is still something to have seen");
+    assert!(deleted.vclock().is_some(), "a deleted key still has a context");
 
     put(cluster.http(0), cart, None, "eggs").expect("answered");
     let conflict = get(cluster.http(2), cart).expect("answered");
-    assert_eq!(conflict.status, 300, "a write that had not seen the delete stands beside it");
+    assert_eq!(conflict.status, 300, "a write that is concurrent with the delete becomes its sibling");
     let mut values = conflict.values();
     values.sort();
     assert_eq!(values, ["", "eggs"]);

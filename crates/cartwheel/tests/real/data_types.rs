@@ -69,7 +69,7 @@ fn retried_increments_count_once_even_if_nodes_die() {
         });
         if results.contains(&true) { acknowledged += 1 } else { unknown += 1 }
     }
-    assert_eq!(unknown, 0, "there was always a node that could be asked");
+    assert_eq!(unknown, 0, "a node was available for every request");
     cluster.wait_until_drained();
     for node in 0..3 {
         wait_until_ok("the nodes have told each other", || {
@@ -124,7 +124,8 @@ fn a_concurrently_added_element_survives_a_remove() {
     let made =
         update(&cluster, 0, "/types/sets/buckets/b/datatypes", None, "{\"add\":\"x\"}").expect("answered");
     assert_eq!(made.status, 201);
-    let location = made.header("location").expect("where it is").replace("/keys/", "/datatypes/");
+    let location =
+        made.header("location").expect("the response has a Location header").replace("/keys/", "/datatypes/");
     assert_eq!(json(&get(cluster.http(1), &location).expect("answered"))["value"], serde_json::json!(["x"]));
     let keys = location.replace("/datatypes/", "/keys/");
     assert_eq!(crate::http::delete(cluster.http(2), &keys, None).expect("answered").status, 204);

@@ -135,7 +135,7 @@ fn the_health_check_of_the_image_works_with_users() {
         let mut check = cartwheel();
         check.args(&arguments).env("CARTWHEEL_USER", "oscar").output().expect("the binary").status.code()
     };
-    assert_eq!(exit_status(), Some(1), "it does not run");
+    assert_eq!(exit_status(), Some(1), "the health check fails while the node is stopped");
     node.spawn();
     wait_until("it is healthy", || exit_status() == Some(0));
 }

@@ -56,7 +56,7 @@ impl DevCluster {
 
     fn stop(mut self) {
         signal(&self.process, Signal::TERM);
-        assert!(self.process.wait().expect("buried").success());
+        assert!(self.process.wait().expect("the process has exited").success());
         for (http, _) in &self.nodes {
             assert!(get(*http, "/ping").is_err(), "{http} has stopped, too");
         }
@@ -126,7 +126,7 @@ fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
     assert_eq!(binary.get("b", "k").content[0].value, "milk", "protocol buffers at 11 below HTTP");
 
     kill_process(dev.nodes[1].1, Signal::KILL).expect("killed");
-    assert!(dev.line().starts_with("n2 (pid "), "says who died");
+    assert!(dev.line().starts_with("n2 (pid "), "the output names the node that died");
     let how = dev.line();
     let (_, command) = how.split_once("start it again with: ").expect("says how to start it again");
     assert_eq!(get(http[2], path).expect("answered").values(), ["milk"]);
@@ -136,7 +136,7 @@ fn a_cluster_keeps_its_data_when_a_node_is_killed_and_when_it_is_restarted() {
     wait_until("n2 answers again", || get(http[1], "/ping").is_ok());
     assert_eq!(get(http[1], path).expect("answered").values(), ["milk"]);
     signal(&again, Signal::TERM);
-    assert!(again.wait().expect("buried").success());
+    assert!(again.wait().expect("the process has exited").success());
     dev.stop();
 
     let dev = start();
@@ -153,15 +153,15 @@ fn all_nodes_stop_when_the_terminal_closes_or_dev_is_killed() {
     let mut with_default_hangup = command("env");
     with_default_hangup.arg("--default-signal=HUP").arg(cartwheel().get_program());
     let mut dev = DevCluster::start_command(with_default_hangup, &data, port, &[]);
-    assert!(!all_stopped_cleanly(&data), "they run");
+    assert!(!all_stopped_cleanly(&data), "the nodes are still running");
     signal(&dev.process, Signal::HUP);
-    assert!(dev.process.wait().expect("buried").success());
+    assert!(dev.process.wait().expect("the process has exited").success());
     assert!(all_stopped_cleanly(&data), "dev has waited for its nodes");
 
     let mut dev = DevCluster::start(&data, port);
-    assert!(!all_stopped_cleanly(&data), "they run");
+    assert!(!all_stopped_cleanly(&data), "the nodes are still running");
     signal(&dev.process, Signal::KILL);
-    dev.process.wait().expect("buried");
+    dev.process.wait().expect("the process has exited");
     wait_until("the nodes have stopped by themselves", || all_stopped_cleanly(&data));
 }
 
@@ -185,7 +185,7 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
     let port = free_ports(PORTS);
     DevCluster::start_with(&data, port, &["--tls"]).stop();
     for path in [data.clone(), format!("{data}/n1")] {
-        let mode = std::fs::metadata(&path).expect("there").mode() & 0o777;
+        let mode = std::fs::metadata(&path).expect("the path exists").mode() & 0o777;
         assert_eq!(mode, 0o700, "other accounts have no access to {path}");
     }
     let dev = DevCluster::start(&data, port);
@@ -211,7 +211,7 @@ fn a_cluster_created_with_tls_keeps_using_it_also_on_new_nodes() {
         cartwheel().args(["serve", "--config", &config]).stderr(Stdio::null()).spawn().expect("the binary");
     wait_until("n4 has made itself known", || status(port + 2).contains("n4"));
     signal(&n4, Signal::TERM);
-    assert!(n4.wait().expect("buried").success());
+    assert!(n4.wait().expect("the process has exited").success());
     dev.stop();
 }
 
@@ -275,7 +275,10 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let output = cartwheel().args(["dev", "add", "--data", &data]).output().expect("the binary");
     let output = String::from_utf8(output.stdout).expect("text");
     let after = |label: &str| {
-        let line = output.lines().find_map(|line| line.trim().strip_prefix(label)).expect("said");
+        let line = output
+            .lines()
+            .find_map(|line| line.trim().strip_prefix(label))
+            .expect("the output has a line with this label");
         line.split_whitespace().skip(1).map(str::to_owned).collect::<Vec<_>>()
     };
     let mut added =
@@ -294,7 +297,7 @@ fn a_node_can_be_added_with_the_printed_commands_and_stays_a_member() {
     let path = "/buckets/b/keys/k";
     assert_eq!(put(http, path, None, "milk").expect("answered").status, 204);
     signal(&added, Signal::TERM);
-    assert!(added.wait().expect("buried").success());
+    assert!(added.wait().expect("the process has exited").success());
     dev.stop();
 
     let dev = DevCluster::start(&data, port);

@@ -78,11 +78,11 @@ fn replayed_recordings_of_killed_nodes_give_the_same_outputs() {
     run_incident(&mut cluster);
     let dirs = data(&cluster);
     let flight = json(&dirs, &["--key", "carts/cart-1"]);
-    assert_eq!(flight["boots"].as_array().map(Vec::len), Some(4), "n2 twice");
+    assert_eq!(flight["boots"].as_array().map(Vec::len), Some(4), "n2 has two boots");
     assert!(assert_all_equal(&flight) > 500, "{flight}");
     assert_eq!(flight["key"]["homes"].as_array().map(Vec::len), Some(3));
     for node in flight["nodes"].as_array().expect("a list") {
-        let versions = node["record"]["siblings"].as_array().expect("seen");
+        let versions = node["record"]["siblings"].as_array().expect("the record has a list of siblings");
         let value = versions[0]["value"].as_str().expect("text");
         assert!(versions.len() == 1 && value.contains("secret butter"), "{node}");
     }

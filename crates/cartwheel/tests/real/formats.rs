@@ -40,7 +40,7 @@ fn assert_is_complete(node: &Node) {
         let found = read("/buckets/carts/index/town_bin/Ulm");
         if found.body == r#"{"keys":["indexed"]}"# { Ok(()) } else { Err(format!("{found:?}")) }
     });
-    assert!(node.hint_count() >= 1, "what it owes to n2");
+    assert!(node.hint_count() >= 1, "the hint for n2 is kept");
     assert!(!node.has_set_data_aside());
 }
 

@@ -28,7 +28,7 @@ fn names(numbers: impl Iterator<Item = usize>) -> BTreeSet<String> {
 
 fn put_with_index_entries(number: usize) -> RpbPutReq {
     let mut put = put("many", &name(number), "a value");
-    let number = i64::try_from(number).expect("small") - 100;
+    let number = i64::try_from(number).expect("the number fits") - 100;
     put.content.indexes = vec![
         RpbPair::new(b"n_int", number.to_string().as_bytes()),
         RpbPair::new(b"half_bin", if number % 2 == 0 { b"even" } else { b"odd" }),
@@ -87,7 +87,7 @@ fn keys_at(to: SocketAddr, path: &str) -> Result<BTreeSet<String>, String> {
     match body.get("keys") {
         Some(keys) => {
             let (all, distinct) = (texts(keys), texts(keys).into_iter().collect::<BTreeSet<_>>());
-            assert_eq!(all.len(), distinct.len(), "each once");
+            assert_eq!(all.len(), distinct.len(), "the listing has no duplicates");
             Ok(distinct)
         }
         None => Err(body.to_string()),
@@ -170,7 +170,11 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     cluster.wait_until_drained();
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();
-    assert_eq!(keys_at(cluster.http(1), "/buckets/many/keys?keys=true"), Ok(more), "its own copy is whole");
+    assert_eq!(
+        keys_at(cluster.http(1), "/buckets/many/keys?keys=true"),
+        Ok(more),
+        "the node lists all keys from its own copy"
+    );
 }
 
 fn query(index: &'static str, min: &'static str, max: &'static str) -> RpbIndexReq {

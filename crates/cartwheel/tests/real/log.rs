@@ -10,7 +10,7 @@ fn a_node_goes_on_while_nobody_reads_its_log() {
     let mut cluster = Cluster::of_three();
     cluster.nodes[0].kill();
     let (_reader, mut writer) = std::io::pipe().expect("a pipe");
-    writer.write_all(&[b'\n'; PIPE_BYTES]).expect("it fits");
+    writer.write_all(&[b'\n'; PIPE_BYTES]).expect("the bytes fit into the pipe");
     let mut serve = cartwheel();
     serve.args(["serve", "--stop-with-input", "--config"]).arg(cluster.nodes[0].config());
     let mut node =

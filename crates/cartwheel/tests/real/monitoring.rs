@@ -93,7 +93,7 @@ fn health_and_ready_distinguish_a_running_node_from_a_serving_one() {
     new_node.configure("test", &members.collect::<Vec<_>>());
     new_node.start();
     let probe = |page: &str| get(new_node.http, page).expect("answered");
-    assert_eq!(probe("/health").status, 200, "it lives");
+    assert_eq!(probe("/health").status, 200, "the health check succeeds");
     let not_ready = probe("/ready");
     assert_eq!(not_ready.status, 503);
     assert!(not_ready.body.starts_with("takes no requests: it is "), "{not_ready:?}");

@@ -42,7 +42,7 @@ fn a_killed_node_receives_the_writes_that_it_missed() {
     cluster.wait_until_drained();
     assert_eq!(hints_for_n2(&cluster), 0);
     let delivered: u64 = [0, 2].iter().map(|&node| cluster.nodes[node].count("hints_delivered")).sum();
-    assert!(delivered > 0, "what was owed was delivered as hints, not by reads");
+    assert!(delivered > 0, "the missed writes arrived by hint delivery, not by read repair");
 
     // The other nodes are killed, so n2 can only return its own copy.
     cluster.nodes[0].kill();
@@ -60,7 +60,7 @@ fn an_unmet_quorum_is_an_error_with_the_number_of_replicas() {
     let refused =
         put(cluster.http(0), &format!("{}?w=all&timeout=2000", path(0)), None, "milk").expect("answered");
     assert_eq!(refused.status, 503, "{refused:?}");
-    let numbers = refused.header("x-cartwheel-error").expect("the numbers");
+    let numbers = refused.header("x-cartwheel-error").expect("the response has an X-Cartwheel-Error header");
     assert!(numbers.contains("2 of 3 replicas"), "{numbers}");
     // After an error, some replicas may still have stored the write.
     assert_eq!(get(cluster.http(2), &path(0)).expect("answered").values(), ["milk"]);

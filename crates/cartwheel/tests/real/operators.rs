@@ -86,7 +86,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
         "{output}"
     );
     let staged = || node.get_page::<ClusterReport>("cluster").staged;
-    assert_eq!(staged().len(), 1, "it may become possible");
+    assert_eq!(staged().len(), 1, "the change stays staged");
     node.cluster_command_output(&["clear"]);
     assert_eq!(staged(), []);
 
@@ -108,7 +108,7 @@ fn changes_can_be_staged_before_they_are_possible_and_only_the_current_plan_is_c
     let report: ClusterReport =
         serde_json::from_str(&node.cluster_command_output(&["status", "--json"])).expect("JSON");
     let n2 = report.members.iter().find(|member| member.name == "n2").expect("a member");
-    assert_eq!((n2.weight, n2.zone.as_str()), (3, "east"), "set one after the other");
+    assert_eq!((n2.weight, n2.zone.as_str()), (3, "east"), "both the weight and the zone are kept");
     assert!(n2.owns > 16 / 3, "{n2:?}");
 }
 

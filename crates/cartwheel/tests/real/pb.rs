@@ -48,7 +48,7 @@ impl Client {
     pub fn send_frame(&mut self, Frame { code, body }: &Frame) -> io::Result<()> {
         let mut bytes = BytesMut::new();
         frame::put_bare(&mut bytes, *code);
-        let length = u32::try_from(body.len() + 1).expect("short");
+        let length = u32::try_from(body.len() + 1).expect("the length is within the limit");
         bytes[..4].copy_from_slice(&length.to_be_bytes());
         bytes.extend_from_slice(body);
         self.stream.write_all(&bytes)
@@ -76,13 +76,13 @@ impl Client {
     /// Sends a message without a body, and returns the code of the response.
     pub fn ask_bare(&mut self, code: u8) -> Result<u8, String> {
         self.send_frame(&Frame { code, body: Bytes::new() }).expect("sent");
-        let frame = self.receive().expect("an answer").expect("it has not hung up");
+        let frame = self.receive().expect("an answer").expect("the connection is still open");
         error_of(&frame).map_or(Ok(frame.code), Err)
     }
 
     /// Receives the response to an earlier message. An error response is returned as its text.
     pub fn expect<M: CodedMessage + Default>(&mut self) -> Result<M, String> {
-        let frame = self.receive().expect("an answer").expect("it has not hung up");
+        let frame = self.receive().expect("an answer").expect("the connection is still open");
         if let Some(why) = error_of(&frame) {
             return Err(why);
         }

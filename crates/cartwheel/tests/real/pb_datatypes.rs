@@ -60,7 +60,7 @@ fn concurrent_updates_of_a_set_are_merged_even_if_a_node_dies() {
     assert_eq!((missing.data_type(), missing.value), (DtType::Set, None));
     clients[0].ask::<DtUpdateResp>(&update("sets", adds("milk"))).expect("added");
     let fetched: DtFetchResp = clients[1].ask(&fetch("sets")).expect("answered");
-    assert!(fetched.context.is_some(), "a set is changed with what was seen of it");
+    assert!(fetched.context.is_some(), "a read of a set returns a context");
 
     // One client removes the element that it has seen. Another one adds the same element again, and a third one adds a different element.
     let remove = DtUpdateReq { context: fetched.context, ..update("sets", removes("milk")) };
@@ -71,8 +71,8 @@ fn concurrent_updates_of_a_set_are_merged_even_if_a_node_dies() {
     let updated: DtUpdateResp = clients[2].ask(&again).expect("added");
     assert!(updated.set_value.contains(&"eggs".into()), "{updated:?}");
     let end: DtFetchResp = clients[0].ask(&fetch("sets")).expect("answered");
-    let value = end.value.expect("it is there").set_value;
-    assert_eq!(value, ["eggs", "milk"], "the milk that was added anew had not been seen");
+    let value = end.value.expect("the key exists").set_value;
+    assert_eq!(value, ["eggs", "milk"], "the concurrent add survives the remove");
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Replay {
         self.client.send_frame(request).expect("sent");
         let (is_streamed, mut body) = (is_streamed(request), BytesMut::new());
         loop {
-            let part = self.client.receive().expect("an answer").expect("it has not hung up");
+            let part = self.client.receive().expect("an answer").expect("the connection is still open");
             if !is_streamed || part.code == code::ERROR_RESP {
                 return part;
             }

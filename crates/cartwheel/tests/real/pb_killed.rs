@@ -45,7 +45,10 @@ fn pipelined_requests_are_answered_in_order() {
         let read: cartwheel_riak::pb::message::RpbGetResp = client.expect().expect("read");
         assert_eq!(read.content[0].value, format!("v{number}"));
     }
-    assert_eq!(client.expect::<RpbGetClientIdResp>().expect("told").client_id, [0; 4].as_slice());
+    assert_eq!(
+        client.expect::<RpbGetClientIdResp>().expect("the request succeeds").client_id,
+        [0; 4].as_slice()
+    );
     // An idle client connection must not delay the stop of the node.
     assert!(node.terminate().success());
     assert!(client.has_hung_up());
@@ -61,7 +64,7 @@ fn a_killed_node_is_replaced_by_fallbacks() {
         if number == PUTS / 10 {
             cluster.nodes[1].kill();
         }
-        let frame = client.receive().expect("an answer").expect("it has not hung up");
+        let frame = client.receive().expect("an answer").expect("the connection is still open");
         assert_eq!((frame.code, error_of(&frame)), (code::PUT_RESP, None), "put {number}");
     }
     let mut reader = Client::connect(pb[2]);

@@ -27,7 +27,7 @@ fn oversized_slow_and_invalid_messages_end_the_connection_and_others_are_served(
         "Error processing incoming message: a message of 1073741824 bytes; at most 1008192 are allowed"
     );
     assert!(oversized.has_hung_up());
-    assert!(node.memory() < before + (64 << 20), "nothing is kept ready for it");
+    assert!(node.memory() < before + (64 << 20), "no memory is allocated for the announced length");
 
     let mut nothing = Client::connect(pb);
     nothing.stream.write_all(&[0; 4]).expect("sent");
@@ -81,7 +81,7 @@ fn the_memory_for_lists_in_a_message_is_reserved_before_they_are_decoded() {
     let mut client = Client::connect(pb);
     client.ask::<RpbPutResp>(&with_links(1_000)).expect("written");
     let before = node.memory();
-    let refused = client.ask::<RpbPutResp>(&with_links(400_000)).expect_err("far too much");
+    let refused = client.ask::<RpbPutResp>(&with_links(400_000)).expect_err("the message has too many links");
     assert!(refused.contains("bodies_bytes_max is 1500000"), "{refused}");
     assert!(node.memory() < before + (16 << 20), "{} bytes, {before} before", node.memory());
     Client::connect(pb).ask::<RpbPutResp>(&with_links(1_000)).expect("others are served");
@@ -112,7 +112,7 @@ fn thousands_of_half_open_connections_do_not_stop_clients() {
     wait_until("HTTP, too, whose room is the same", || http::get(node.http, "/ping").is_ok());
     assert!(node.memory() < before + (100 << 20), "{} bytes, {before} before", node.memory());
     let refused = node.status()["strangers"]["clients_refused"].as_u64().expect("a number");
-    assert!(refused >= 1_700, "{refused} were shown out");
+    assert!(refused >= 1_700, "{refused} connections were evicted");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn connect_with_tls(pb: SocketAddr, tls: &Tls) -> Client {
 fn log_in(client: &mut Client, user: &str, password: &str) -> Result<u8, String> {
     let [user, password] = [user, password].map(|text| Bytes::copy_from_slice(text.as_bytes()));
     client.send(&RpbAuthReq { user, password }).expect("sent");
-    let frame = client.receive().expect("an answer").expect("it has not hung up");
+    let frame = client.receive().expect("an answer").expect("the connection is still open");
     error_of(&frame).map_or(Ok(frame.code), Err)
 }
 
@@ -157,7 +157,7 @@ fn a_connection_ends_when_the_password_of_its_user_changes() {
     assert!(alice.has_hung_up());
     let reason = "the password of user \"alice\" has changed since the login";
     wait_until("it is logged", || node.log().replace('\\', "").contains(reason));
-    assert_eq!(bob.ask_bare(code::PING_REQ), Ok(code::PING_RESP), "nothing of his has changed");
+    assert_eq!(bob.ask_bare(code::PING_REQ), Ok(code::PING_RESP), "bob's login is still valid");
     let mut alice = connect_with_tls(pb, &Tls::new(&authority, None));
     assert_eq!(log_in(&mut alice, "alice", "bread"), Ok(code::AUTH_RESP));
 }

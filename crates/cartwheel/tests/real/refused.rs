@@ -76,10 +76,10 @@ fn an_address_in_use_is_named() {
     let dir = tempfile::tempdir().expect("a directory");
     let node = Node::new(&dir, "n1");
     node.configure("shop", &[("n1", node.peer)]);
-    let taken = TcpListener::bind(node.http).expect("free");
+    let taken = TcpListener::bind(node.http).expect("the port is free");
     assert_contains_all(&start_error(&node), &["http", &node.http.to_string(), "in use"]);
     drop(taken);
-    let taken = TcpListener::bind(node.peer).expect("free");
+    let taken = TcpListener::bind(node.peer).expect("the port is free");
     assert_contains_all(&start_error(&node), &["peer", &node.peer.to_string(), "in use"]);
     drop(taken);
 }

@@ -21,7 +21,7 @@ fn a_key_with_too_many_siblings_refuses_writes_until_a_client_reconciles_them() 
         }
     }
     assert!((7..10).contains(&accepted), "{accepted} writes, of 1,000 bytes and what the server adds");
-    let refused = refused.expect("the last one");
+    let refused = refused.expect("the last write is refused");
     assert_eq!(refused.status, 409, "{refused:?}");
     for word in ["carts", "alice", "siblings_bytes_max is 10000", "vclock", "nothing was done"] {
         assert!(refused.body.contains(word), "{word}: {refused:?}");

@@ -18,7 +18,7 @@ impl Node {
     }
 
     fn props(&self, path: &str) -> Value {
-        let response = get(self.http, path).expect("it runs");
+        let response = get(self.http, path).expect("the node is running");
         serde_json::from_str::<Value>(&response.body).map(|body| body["props"].clone()).unwrap_or_default()
     }
 }
@@ -28,7 +28,7 @@ const KEY: &str = "/types/carts/buckets/b/keys/k";
 #[test]
 fn bucket_types_survive_restarts_and_reach_all_nodes_including_new_ones() {
     let mut cluster = Cluster::of_three();
-    let [n1, n2, n3] = cluster.nodes.as_slice() else { panic!("three") };
+    let [n1, n2, n3] = cluster.nodes.as_slice() else { panic!("the cluster has three nodes") };
     assert_eq!(get(n1.http, KEY).expect("answered").body, "Unknown bucket type: carts");
     let (created, output) =
         n1.admin(&["bucket-type", "create", "carts", r#"{"props":{"n_val":2,"shop":{"open":true}}}"#]);

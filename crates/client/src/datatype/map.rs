@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(ops.op(), None);
         ops.map("address").register("city").assign("Berlin");
         ops.map("address").flag("gift");
-        let op = ops.op().expect("something to do");
+        let op = ops.op().expect("there is an operation");
         let [address] = op.updates.as_slice() else { panic!("one field: {op:?}") };
         let city = &address.map_op.as_ref().expect("a map").updates;
         assert_eq!(city.len(), 1, "the flag is not touched: {city:?}");

@@ -97,7 +97,7 @@ async fn a_login_is_tried_again_while_too_many_passwords_wait_for_their_check() 
     };
     let result = tokio::select! {
         result = client.ping() => result,
-        () = refuse => unreachable!("it has no end"),
+        () = refuse => unreachable!("the loop never ends"),
     };
     assert_eq!(connections.len(), 3);
     assert!(matches!(&result, Err(Error::Overloaded(why)) if why == text), "{result:?}");

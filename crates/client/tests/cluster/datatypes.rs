@@ -66,14 +66,14 @@ async fn a_set_contains_what_was_added_and_not_removed() {
 
     // Nothing can be removed from a set that does not exist. The other parts of the operation are not done either.
     let mut nobody = carts.set("nobody");
-    let error = nobody.add("jam").remove("nope").store().await.expect_err("it is not there");
+    let error = nobody.add("jam").remove("nope").store().await.expect_err("the element is not in the set");
     assert!(matches!(error, Error::NotPresent(_)), "{error}");
     nobody.discard();
     assert_eq!(nobody.fetch().await.expect("read"), None);
 
     let mut made = carts.new_set();
     made.add("milk").store().await.expect("stored");
-    let key = made.key().expect("the node has made it").clone();
+    let key = made.key().expect("the node has generated a key").clone();
     assert_eq!(carts.set(key).fetch().await.expect("read"), Some(&set(&["milk"])));
 }
 
@@ -93,7 +93,7 @@ async fn nested_fields_of_a_map_can_be_changed() {
     alice.store().await.expect("stored");
 
     let mut again = people.map("alice");
-    let seen = again.fetch().await.expect("read").expect("there");
+    let seen = again.fetch().await.expect("read").expect("the key exists");
     assert_eq!(seen.registers["name".as_bytes()], "Alice");
     assert_eq!((seen.counters["visits".as_bytes()], seen.flags["member".as_bytes()]), (3, true));
     assert_eq!(seen.sets["cart".as_bytes()], set(&["bread", "milk"]));
@@ -102,7 +102,7 @@ async fn nested_fields_of_a_map_can_be_changed() {
     again.edit().set("cart").remove("milk");
     again.edit().flag("member").disable();
     again.edit().remove(FieldType::Map, "address");
-    let seen = again.store().await.expect("stored").expect("there");
+    let seen = again.store().await.expect("stored").expect("the key exists");
     assert_eq!(seen.sets["cart".as_bytes()], set(&["bread"]));
     assert!(!seen.flags["member".as_bytes()] && seen.maps.is_empty());
 }
@@ -130,7 +130,7 @@ async fn gsets_and_hyperloglogs_grow_and_wrong_types_are_refused() {
 async fn properties_are_set_and_reset() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     // Use only one node, because the others learn about the change a little later.
-    let client = Client::connect([cluster.addresses()[0].to_string()]).await.expect("it answers");
+    let client = Client::connect([cluster.addresses()[0].to_string()]).await.expect("the client connects");
     let carts = client.bucket("carts");
     let before = carts.props().await.expect("read");
     assert_eq!(before.n_val, Some(3));

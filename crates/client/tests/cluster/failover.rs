@@ -18,7 +18,7 @@ async fn every_write_is_acknowledged_and_kept_while_a_node_is_killed() {
         }
         carts
     });
-    while progress.recv().await.expect("it goes on") < WRITES / 3 {}
+    while progress.recv().await.expect("the writer is still running") < WRITES / 3 {}
     cluster.kill_node(1).await;
     let carts = writer.await.expect("every write is acknowledged");
     for number in 0..WRITES {
@@ -27,7 +27,8 @@ async fn every_write_is_acknowledged_and_kept_while_a_node_is_killed() {
         assert_eq!(value.to_text(), number.to_string());
     }
     cluster.start_node(1).await.expect("it starts again");
-    let client_of_node = Client::connect([cluster.addresses()[1].to_string()]).await.expect("it answers");
+    let client_of_node =
+        Client::connect([cluster.addresses()[1].to_string()]).await.expect("the client connects");
     assert!(client_of_node.bucket("carts").get("k0").await.expect("read").is_found());
 }
 
@@ -45,12 +46,12 @@ async fn every_increment_counts_once_while_a_node_is_killed() {
             stored.send(number).expect("awaited");
         }
     });
-    while progress.recv().await.expect("it goes on") < WRITES / 3 {}
+    while progress.recv().await.expect("the writer is still running") < WRITES / 3 {}
     cluster.kill_node(1).await;
     writer.await.expect("every increment is acknowledged");
     cluster.start_node(1).await.expect("it starts again");
     let mut counter = visits.counter("shop").r(Quorum::All);
-    assert_eq!(counter.fetch().await.expect("read"), Some(&WRITES.try_into().expect("small")));
+    assert_eq!(counter.fetch().await.expect("read"), Some(&WRITES.try_into().expect("the number fits")));
 }
 
 #[tokio::test]
@@ -69,10 +70,10 @@ async fn requests_succeed_while_nodes_restart_one_by_one() {
 async fn without_a_running_node_the_error_is_unreachable() {
     let mut cluster = TestCluster::start(1).await.expect("a cluster");
     let impatient = Client::builder().backoff(Duration::from_millis(1));
-    let client = impatient.connect([cluster.addresses()[0].to_string()]).await.expect("it answers");
+    let client = impatient.connect([cluster.addresses()[0].to_string()]).await.expect("the client connects");
     cluster.kill_node(0).await;
     // The client notices that its pooled connection is closed before it sends the request. So it knows that nothing was
     // written.
-    let error = client.bucket("carts").put("alice", "milk").await.expect_err("nobody is there");
+    let error = client.bucket("carts").put("alice", "milk").await.expect_err("all nodes are down");
     assert!(matches!(&error, Error::Unreachable { .. }) && error.fate() == Fate::NotDone, "{error}");
 }

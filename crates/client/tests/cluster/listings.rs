@@ -20,7 +20,7 @@ async fn keys_buckets_and_index_entries_are_found_even_if_a_node_is_down() {
     client.bucket("carts").put("alice", "milk").await.expect("written");
 
     let keys = people.keys().all().await.expect("listed");
-    assert_eq!(keys.iter().collect::<BTreeSet<_>>().len(), keys.len(), "each once");
+    assert_eq!(keys.iter().collect::<BTreeSet<_>>().len(), keys.len(), "the listing has no duplicates");
     assert_eq!(keys.len(), 50);
     let buckets: BTreeSet<Bytes> =
         client.bucket_type("default").buckets().all().await.expect("listed").into_iter().collect();

@@ -18,7 +18,7 @@ async fn an_object_keeps_its_metadata() {
     assert_eq!(written.key, "alice");
     let object = carts.get("alice").r(Quorum::All).await.expect("read");
     assert_eq!(written.object.as_ref(), Some(&object));
-    let value = object.value().expect("no siblings").expect("there");
+    let value = object.value().expect("no siblings").expect("the key exists");
     assert_eq!(value.parse_json::<Vec<String>>().expect("JSON"), ["milk"]);
     assert_eq!(value.meta("color").map(AsRef::as_ref), Some(&b"red"[..]));
     assert_eq!(value.indexes().count(), 2);
@@ -26,7 +26,7 @@ async fn an_object_keeps_its_metadata() {
     assert!(value.vtag().is_some() && value.modified().is_some());
 
     let head = carts.get("alice").head().await.expect("read");
-    assert!(head.value().expect("no siblings").expect("there").value().is_empty());
+    assert!(head.value().expect("no siblings").expect("the key exists").value().is_empty());
     let context = object.context.expect("a context");
     assert!(carts.get("alice").if_modified(context).await.expect("read").is_unchanged);
     assert!(!carts.get("nobody").await.expect("read").is_found());
@@ -49,8 +49,8 @@ async fn concurrent_writes_are_siblings_until_another_write_replaces_them() {
     carts.delete("alice").context(context).await.expect("deleted");
     assert_eq!(carts.get("alice").await.expect("read").values().count(), 2);
     let written = carts.update("alice", |values| Content::text(format!("{} carts", values.len())));
-    let object = written.await.expect("written").object.expect("shown");
-    assert_eq!(object.value().expect("one").expect("there").to_text(), "2 carts");
+    let object = written.await.expect("written").object.expect("the put returns the object");
+    assert_eq!(object.value().expect("one").expect("the key exists").to_text(), "2 carts");
     carts.delete("alice").await.expect("deleted");
     assert!(!carts.get("alice").await.expect("read").is_found());
 }
@@ -60,11 +60,11 @@ async fn unmet_conditions_and_invalid_requests_write_nothing() {
     let cluster = TestCluster::start(3).await.expect("a cluster");
     let carts = cluster.client().bucket("carts");
     carts.put("alice", "milk").await.expect("written");
-    let found = carts.put("alice", "bread").if_none_match().await.expect_err("it is there");
+    let found = carts.put("alice", "bread").if_none_match().await.expect_err("the key exists");
     assert!(matches!(found, Error::Condition(UnmetCondition::Found)), "{found}");
     let beyond = carts.get("alice").r(4).await.expect_err("N is 3");
     assert!(matches!(&beyond, Error::Refused(_)) && beyond.fate() == Fate::NotDone, "{beyond}");
-    let nameless = carts.put("", "bread").await.expect_err("a key has a name");
+    let nameless = carts.put("", "bread").await.expect_err("an empty key is refused");
     assert!(matches!(&nameless, Error::Refused(_)), "{nameless}");
 }
 
@@ -130,5 +130,8 @@ async fn conditional_updates_start_again_after_a_concurrent_change() {
     assert!("abc".chars().all(|item| text.contains(item)), "{text}");
     carts.delete("alice").await.expect("deleted");
     add("d").await;
-    assert_eq!(carts.get("alice").await.expect("read").value().expect("one").expect("there").to_text(), "d");
+    assert_eq!(
+        carts.get("alice").await.expect("read").value().expect("one").expect("the key exists").to_text(),
+        "d"
+    );
 }

@@ -81,22 +81,27 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
     let cluster = cluster.start().await.expect("a cluster");
     let nodes = cluster.addresses().iter().map(ToString::to_string).collect::<Vec<_>>();
     let carts = |client: &Client| client.bucket("carts");
-    carts(&cluster.client()).put("k", "milk").await.expect("she may");
+    carts(&cluster.client()).put("k", "milk").await.expect("alice may write to carts");
 
-    let denied = cluster.client().bucket("others").put("k", "v").await.expect_err("she may not");
+    let denied = cluster
+        .client()
+        .bucket("others")
+        .put("k", "v")
+        .await
+        .expect_err("alice may not write to other buckets");
     assert!(matches!(denied, Error::Denied(_)), "{denied}");
 
     let bobs = files.tls().with_certificate_files(files.path("bob.pem"), files.path("bob.key"));
     let bob = Client::builder().tls(bobs.expect("files")).user("bob", "");
-    let bob = bob.connect(nodes.clone()).await.expect("his certificate is proof");
-    assert!(carts(&bob).get("k").await.expect("he may").is_found());
+    let bob = bob.connect(nodes.clone()).await.expect("bob logs in with his certificate");
+    assert!(carts(&bob).get("k").await.expect("bob may read").is_found());
 
     let refused = [
         Client::builder().tls(files.tls()).user("alice", "bread"),
         Client::builder().tls(files.tls()).user("bob", ""),
     ];
     for builder in refused {
-        let refused = builder.connect(nodes.clone()).await.expect_err("nobody knows them");
+        let refused = builder.connect(nodes.clone()).await.expect_err("the credentials are refused");
         assert!(matches!(refused, Error::NotLetIn { .. }), "{refused}");
     }
     let plain = Client::connect(nodes.clone()).await.expect_err("TLS comes first");
@@ -104,6 +109,7 @@ async fn users_log_in_with_a_password_or_a_certificate_and_others_are_rejected()
 
     let other = tempfile::tempdir().expect("a directory");
     let other_client = Client::builder().tls(CertificateDir::write(other.path()).tls()).user("alice", "milk");
-    let refused = other_client.connect(nodes).await.expect_err("not their node");
+    let refused =
+        other_client.connect(nodes).await.expect_err("the client does not trust the node's certificate");
     assert!(matches!(&refused, Error::NotLetIn { why, .. } if why.contains("TLS")), "{refused}");
 }

@@ -18,7 +18,7 @@ use self::scripted::{Reply, ScriptedNode};
 
 fn client(nodes: &[&ScriptedNode]) -> Client {
     let builder = Client::builder().backoff(Duration::from_millis(2)).attempt_timeout(Duration::from_secs(5));
-    builder.build(nodes.iter().map(|node| node.address())).expect("settings that make sense")
+    builder.build(nodes.iter().map(|node| node.address())).expect("the settings are valid")
 }
 
 fn put_reply() -> Reply {
@@ -46,7 +46,7 @@ async fn a_write_without_response_is_repeated_at_the_same_node_with_its_id() {
     client(&[&nodes[0], &nodes[1]]).bucket("b").put("k", "v").await.expect("written");
     let ids: Vec<_> = nodes.iter().map(put_ids).collect();
     let [ids, others] = if ids[0].is_empty() { [&ids[1], &ids[0]] } else { [&ids[0], &ids[1]] };
-    assert!(others.is_empty(), "one node has it, and remembers");
+    assert!(others.is_empty(), "the retry goes to the node that remembers the request id");
     assert!(ids.len() == 2 && ids[0] == ids[1], "{ids:?}");
     assert_eq!(ids[0].len(), 16);
 }
@@ -108,7 +108,7 @@ async fn a_user_who_may_only_delete_can_delete_but_the_client_does_not_repeat_it
     let node = node.await;
     let bucket = client(&[&node]).bucket("b");
     bucket.delete("k").await.expect("deleted");
-    let error = bucket.delete("k").await.expect_err("nobody knows");
+    let error = bucket.delete("k").await.expect_err("the result is unknown");
     assert_eq!(error.fate(), Fate::Unknown, "{error}");
     assert_eq!(delete_contexts(&node), [None, None], "it could remove a later write");
 }
@@ -118,7 +118,7 @@ async fn an_unconfirmed_update_is_repeated_with_its_id_before_the_next_one() {
     let node = ScriptedNode::start(|earlier, _| match earlier {
         0 => Reply::error("timeout"),
         sum => Reply::message(&DtUpdateResp {
-            counter_value: Some(i64::try_from(sum).expect("small")),
+            counter_value: Some(i64::try_from(sum).expect("the number fits")),
             ..DtUpdateResp::default()
         }),
     });
@@ -154,7 +154,7 @@ async fn the_fate_of_an_update_is_unknown_until_a_node_confirms_it() {
     let mut counter = single_attempt.bucket_type("counters").bucket("b").counter("k");
     counter.increment(1);
     for _ in 0..3 {
-        let error = counter.store().await.expect_err("nobody knows");
+        let error = counter.store().await.expect_err("the result is unknown");
         assert_eq!(error.fate(), Fate::Unknown, "{error}");
     }
     assert_eq!(counter.store().await.expect("stored"), Some(&1));
@@ -168,18 +168,18 @@ async fn without_ids_counter_updates_are_not_repeated() {
     let client = Client::builder().named_writes(false).backoff(Duration::from_millis(1));
     let client = client.build([node.address()]).expect("settings");
     let mut counter = client.bucket_type("counters").bucket("b").counter("k");
-    let error = counter.increment(1).store().await.expect_err("nobody knows");
+    let error = counter.increment(1).store().await.expect_err("the result is unknown");
     assert_eq!(error.fate(), Fate::Unknown, "{error}");
     assert_eq!(update_ids(&node), [None]);
-    counter.increment(5).store().await.expect_err("nobody knows");
+    counter.increment(5).store().await.expect_err("the result is unknown");
     let by = |body| DtUpdateReq::decode(body).expect("an update").op.counter_op.and_then(|op| op.increment);
     let sent = node.requests(code::DT_UPDATE_REQ).into_iter().map(by);
     assert_eq!(
         sent.collect::<Vec<_>>(),
         [Some(1), Some(5)],
-        "what may have been done is not done again later, either"
+        "an increment with an unknown result is not sent again"
     );
-    client.bucket("b").put_new("v").await.expect_err("nobody knows");
+    client.bucket("b").put_new("v").await.expect_err("the result is unknown");
     assert_eq!(node.requests(code::PUT_REQ).len(), 1, "each attempt would make a key of its own");
 }
 
@@ -228,9 +228,9 @@ async fn silent_nodes_are_avoided_and_requests_time_out() {
         both.bucket("b").put("k", "v").await.expect("written");
     }
     let patient = builder().timeout(Duration::from_millis(120)).build([silent.address()]).expect("settings");
-    let error = patient.bucket("b").put("k", "v").await.expect_err("silence");
+    let error = patient.bucket("b").put("k", "v").await.expect_err("the node does not respond");
     assert!(matches!(error, Error::TimedOut { fate: Fate::Unknown, .. }), "{error}");
-    let error = patient.bucket("b").get("k").await.expect_err("silence");
+    let error = patient.bucket("b").get("k").await.expect_err("the node does not respond");
     assert_eq!(error.fate(), Fate::NotDone, "reads change nothing");
 }
 
@@ -247,10 +247,7 @@ async fn timeouts_can_be_infinite() {
     let busy = ScriptedNode::start(|_, _| Reply::error("overload")).await;
     let builder = Client::builder().backoff(Duration::MAX).attempts(2);
     let error = builder.build([busy.address()]).expect("settings").bucket("b").put("k", "v").await;
-    assert!(
-        matches!(error, Err(Error::Overloaded(_))),
-        "it would be longer than the time that there is: {error:?}"
-    );
+    assert!(matches!(error, Err(Error::Overloaded(_))), "the backoff would exceed the timeout: {error:?}");
 }
 
 #[tokio::test]
@@ -292,7 +289,7 @@ async fn a_listing_reads_all_messages_and_ends_with_an_error() {
     });
     let node = node.await;
     let bucket = client(&[&node]).bucket("b");
-    assert_eq!(bucket.keys().all().await.expect("all"), ["a", "b"]);
+    assert_eq!(bucket.keys().all().await.expect("the listing succeeds"), ["a", "b"]);
     let mut keys = bucket.keys();
     assert_eq!(keys.next().await.expect("one").expect("a key"), "a");
     assert!(matches!(keys.next().await, Some(Err(Error::TimedOut { after: None, .. }))));
@@ -316,7 +313,7 @@ async fn an_index_query_reads_page_by_page() {
     assert_eq!(page.entries.len(), 2);
     let last = query.page(page.continuation).await.expect("a page");
     assert_eq!((last.entries.len(), last.continuation), (1, None));
-    let all = query.entries().all().await.expect("all");
+    let all = query.entries().all().await.expect("the listing succeeds");
     assert_eq!(all.iter().map(|entry| entry.key.as_ref()).collect::<Vec<_>>(), [b"a", b"b", b"c"]);
 }
 
@@ -335,7 +332,11 @@ async fn removals_carry_the_context_of_a_read() {
     set.remove("milk").add("bread").store().await.expect("stored");
     let update = node.requests(code::DT_UPDATE_REQ).remove(0);
     let update = DtUpdateReq::decode(update).expect("an update");
-    assert_eq!(update.context.as_deref(), Some(&b"seen"[..]), "it was read before");
-    let op = update.op.set_op.expect("of a set");
+    assert_eq!(
+        update.context.as_deref(),
+        Some(&b"seen"[..]),
+        "the update has the context of the earlier read"
+    );
+    let op = update.op.set_op.expect("the operation is for a set");
     assert_eq!((op.adds, op.removes), (vec!["bread".into()], vec!["milk".into()]));
 }

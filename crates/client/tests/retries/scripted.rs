@@ -63,7 +63,7 @@ impl ScriptedNode {
                     _ = stopped.wait_for(|stopped| *stopped) => return,
                     result = listener.accept() => result.expect("accepted").0,
                 };
-                *accepted.lock().expect("whole") += 1;
+                *accepted.lock().expect("the lock is not poisoned") += 1;
                 let (recorded, script) = (Arc::clone(&recorded), Arc::clone(&script));
                 let (closed_sender, stop) = (Arc::clone(&closed_sender), Arc::clone(&stop));
                 tokio::spawn(async move {
@@ -83,21 +83,25 @@ impl ScriptedNode {
 
     /// Returns the bodies of all requests with this message code.
     pub fn requests(&self, code: u8) -> Vec<Bytes> {
-        let requests = self.requests.lock().expect("whole");
+        let requests = self.requests.lock().expect("the lock is not poisoned");
         requests.iter().filter(|frame| frame.code == code).map(|frame| frame.body.clone()).collect()
     }
 
     /// Counts all accepted connections, including those that are closed by now.
     pub fn connections(&self) -> usize {
-        *self.connections.lock().expect("whole")
+        *self.connections.lock().expect("the lock is not poisoned")
     }
 
     /// Waits until the node has closed another connection.
     pub async fn wait_until_closed(&self) {
-        let closed_seen = *self.closed_seen.lock().expect("whole");
-        let times =
-            *self.closed_connections.clone().wait_for(|times| *times > closed_seen).await.expect("it runs");
-        *self.closed_seen.lock().expect("whole") = times;
+        let closed_seen = *self.closed_seen.lock().expect("the lock is not poisoned");
+        let times = *self
+            .closed_connections
+            .clone()
+            .wait_for(|times| *times > closed_seen)
+            .await
+            .expect("the sender exists");
+        *self.closed_seen.lock().expect("the lock is not poisoned") = times;
     }
 }
 
@@ -112,7 +116,7 @@ async fn serve(mut stream: TcpStream, requests: &Mutex<Vec<Frame>>, script: &Scr
     loop {
         while let Some(frame) = frame::take(&mut buffer, 1 << 20).expect("frames") {
             let earlier = {
-                let mut requests = requests.lock().expect("whole");
+                let mut requests = requests.lock().expect("the lock is not poisoned");
                 requests.push(frame.clone());
                 requests.len() - 1
             };

@@ -126,7 +126,7 @@ fn a_damaged_frame_is_reported_in_one_line_and_the_others_are_read() {
     let mut file = segment(&inputs);
     // Change a byte in the payload of the third frame with entries.
     file[before + 9] ^= 1;
-    let (some, lost) = read(&file).expect("its head is whole");
+    let (some, lost) = read(&file).expect("the header is intact");
     let all = number_inputs(&inputs);
     assert_eq!(some, [&all[..4], &all[6..]].concat());
     let [line] = &lost[..] else { panic!("{lost:?}") };
@@ -165,7 +165,7 @@ fn a_segment_contains_each_large_value_once() {
     // The second frame contains the last two values. If it is damaged, the later frames contain only their hashes.
     let mut damaged = file;
     damaged[once.len() - 1] ^= 1;
-    let (some, lost) = read(&damaged).expect("its head is whole");
+    let (some, lost) = read(&damaged).expect("the header is intact");
     let expected: Vec<AnyRecordedInput> = (0..100)
         .map(|n| if n % 4 < 2 { read_input(&values[n % 4]) } else { read_input(&redact(&values[n % 4])) })
         .collect();
@@ -193,7 +193,7 @@ fn the_start_of_a_boot_is_read_as_it_was_written() {
         let origin = origin(0, boot.0.store, boot.0.number, Values::Hashes);
         let birth = cartwheel_flight::BootStart { config: config.0, boot: boot.0, now: since(), digest };
         let head = Head { origin, place: 3, first: FIRST, since: since(), birth: Some(birth) };
-        let read = Head::decode(head.encode().into()).expect("what was written");
+        let read = Head::decode(head.encode().into()).expect("the encoded header decodes");
         format!("{read:?}") == format!("{head:?}")
     }
     cartwheel_laws::checker().quickcheck(holds as fn(AnyConfig, AnyBoot, u32) -> bool);

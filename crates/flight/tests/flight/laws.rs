@@ -66,7 +66,10 @@ fn a_recording_of_hashes_contains_no_values() {
             if let Value::Data(data) = &version.value {
                 seen += 1;
                 assert!(!written.contains(data), "a value was kept");
-                assert!(written.iter().any(|value| redact(value) == data), "nothing that stands in for one");
+                assert!(
+                    written.iter().any(|value| redact(value) == data),
+                    "each recorded value is the redacted form of a written one"
+                );
             }
         }
     };
@@ -136,10 +139,10 @@ fn other_settings_cause_a_difference() {
     let mut boot = boots(&run).swap_remove(0);
     let equal = execute_again(&boot);
     assert!(equal.is_equal() && equal.read > 100, "{equal:?}");
-    let birth = boot.birth.as_mut().expect("from its beginning");
+    let birth = boot.birth.as_mut().expect("the boot is recorded from its beginning");
     birth.config.gossip_interval *= 2;
     let outcome = execute_again(&boot);
-    let difference = outcome.difference.as_ref().expect("it gossips less often");
+    let difference = outcome.difference.as_ref().expect("another gossip interval changes the outputs");
     assert!(!outcome.is_equal() && difference.outputs.len() < 100);
     assert_eq!(outcome.read, equal.read, "the rest is read");
 }
@@ -148,7 +151,7 @@ fn other_settings_cause_a_difference() {
 fn the_inputs_after_a_difference_are_executed() {
     let run = record_simulation(&swarm::scenario(4), 4, Values::Whole, UNLIMITED, &mut |_, _| None);
     let mut boot = boots(&run).swap_remove(0);
-    boot.birth.as_mut().expect("from its beginning").digest ^= 1;
+    boot.birth.as_mut().expect("the boot is recorded from its beginning").digest ^= 1;
     let mut outputs = 0;
     let (outcome, node) = re_execute(&boot, None, &mut |step| {
         outputs += step.outputs.len();

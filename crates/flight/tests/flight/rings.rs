@@ -83,7 +83,7 @@ fn inputs_after_a_missing_segment_are_read_but_not_executed() {
     let [note] = notes[..] else { panic!("{notes:?}") };
     assert!(note.contains("are missing"), "{note}");
     let incomplete = after.iter().find(|(_, outcome)| !outcome.notes.is_empty()).map(|(_, outcome)| outcome);
-    let incomplete = incomplete.expect("it has a note");
+    let incomplete = incomplete.expect("the boot is marked as incomplete");
     assert!(
         incomplete.difference.is_none() && 0 < incomplete.executed && incomplete.executed < incomplete.read,
         "{incomplete:?}"
@@ -113,15 +113,16 @@ fn a_recorder_leaves_the_reserved_disk_space_to_the_store() {
     assert!(files(&dir).len() > 2);
     let found = find(std::slice::from_ref(&dir)).expect("a recording");
     let boot = &found.boots[0];
-    let (origin, birth) = (boot.origin.clone(), boot.birth.clone().expect("from its beginning"));
+    let (origin, birth) =
+        (boot.origin.clone(), boot.birth.clone().expect("the boot is recorded from its beginning"));
     let begin = |limits| Recorder::begin(&dir, limits, origin.clone(), birth.clone(), (&[], None));
     let mut recorder = begin(several).expect("a recorder");
     recorder.keep_free(u64::MAX);
     recorder.record_input(birth.now, &Input::Timeout, None);
     drop(recorder);
-    assert_eq!(files(&dir).len(), 1, "what could be given away was");
+    assert_eq!(files(&dir).len(), 1, "the recorder has deleted its older segments");
     let greedy = Limits { bytes_max: 1 << 40, free_min: u64::MAX };
-    let refused = begin(greedy).expect_err("no disk has so much");
+    let refused = begin(greedy).expect_err("the disk has less free space than the reserve");
     assert!(refused.to_string().contains("bytes are left on the disk"), "{refused}");
 }
 
@@ -133,7 +134,7 @@ fn boots_keep_their_order_if_the_clock_was_set_back() {
     let dir = tempfile::tempdir().expect("a directory");
     for (number, wall) in [(1, 9_000), (2, 1_000), (3, 5_000)] {
         let origin = Origin { boot: number, ..boot.origin.clone() };
-        let mut birth = boot.birth.clone().expect("from its beginning");
+        let mut birth = boot.birth.clone().expect("the boot is recorded from its beginning");
         birth.now.wall = WallTime(wall);
         drop(Recorder::begin(dir.path(), UNLIMITED, origin, birth, (&[], None)).expect("a recorder"));
     }

@@ -54,7 +54,7 @@ pub fn record_simulation(
             recorders.insert(node, (recorder.expect("a recorder"), 0));
         }
         NodeEvent::Heard { node, now, input, outputs, next } => {
-            let (recorder, input_count) = recorders.get_mut(&node).expect("born");
+            let (recorder, input_count) = recorders.get_mut(&node).expect("the node has a recorder");
             *input_count += 1;
             let replacement = replace(inputs, input);
             let input = replacement.as_ref().unwrap_or(input);

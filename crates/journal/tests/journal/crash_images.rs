@@ -30,7 +30,7 @@ fn synced_batches_survive_failed_syncs_and_full_disks_before_a_power_cut() {
 /// Runs a program that ends [`CUTS`] times, usually because the power fails. `prepare` can add disk faults before each run.
 fn survives_cuts(seed: u64, prepare: impl Fn(&mut Directory, &mut Rng)) {
     let (mut rng, mut model) = (Rng(seed), Model::default());
-    let journal = Journal::create(Directory::default(), 1, 7).expect("nothing is wrong yet");
+    let journal = Journal::create(Directory::default(), 1, 7).expect("the journal is created");
     let mut directory = journal.files().clone();
     for _ in 0..CUTS {
         let salt = u32::try_from(rng.below(1 << 32)).expect("32 bits");

@@ -14,9 +14,9 @@ fn create_journal() -> (Directory, Model) {
     let (mut model, mut rng) = (Model::default(), Rng(5));
     let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");
     for batch in 0..BATCHES {
-        model.write(&mut journal, &mut rng).expect("nothing is wrong");
+        model.write(&mut journal, &mut rng).expect("no fault is injected");
         if batch == BATCHES / 2 {
-            journal.rotate().expect("nothing is wrong");
+            journal.rotate().expect("no fault is injected");
         }
     }
     (journal.files().clone(), model)
@@ -29,7 +29,7 @@ fn read_batches(directory: &Directory, model: &Model) -> (Vec<u64>, DamageReport
         assert!(model.written[&sequence] == payload, "{sequence} is not what was written");
         read.push(sequence);
     };
-    let (_, report) = Journal::open(directory.clone(), model.checkpoint, 1, take).expect("it can be read");
+    let (_, report) = Journal::open(directory.clone(), model.checkpoint, 1, take).expect("the journal opens");
     (read, report)
 }
 
@@ -39,7 +39,10 @@ fn missing_after(damage: impl FnOnce(&mut Directory)) -> (u64, DamageReport) {
     damage(&mut directory);
     let (read, report) = read_batches(&directory, &model);
     let missing = BATCHES - read.len() as u64;
-    assert!(missing == 0 || report.is_loss() || report.torn.is_some(), "{missing} are gone without a word");
+    assert!(
+        missing == 0 || report.is_loss() || report.torn.is_some(),
+        "{missing} are missing, but no loss is reported"
+    );
     let named: u64 = report.damaged.iter().map(|(from, through)| through - from + 1).sum();
     assert_eq!(missing, named + u64::from(report.torn.is_some()), "{report}");
     (missing, report)
@@ -57,7 +60,7 @@ fn a_flipped_bit_damages_at_most_one_batch_and_is_reported() {
             directory.damage(&name, |bytes| bytes[at] ^= 1 << (at % 8));
             let (read, report) = read_batches(&directory, &model);
             let missing = BATCHES - read.len() as u64;
-            assert!(missing <= 1, "{missing} are gone with a bit at {at} of {name}");
+            assert!(missing <= 1, "{missing} are missing after a bit flip at {at} of {name}");
             assert_eq!(
                 missing == 1,
                 report.is_loss() || report.torn.is_some(),
@@ -121,13 +124,16 @@ fn a_lost_segment_is_reported_until_the_loss_is_acknowledged() {
         let (read, report) = read_batches(&directory, &model);
         assert!(!read.is_empty() && report.lost_segments.len() == 1, "{report}");
 
-        let open = |directory| Journal::open(directory, 0, 1, |_, _| ()).expect("it can be read");
+        let open = |directory| Journal::open(directory, 0, 1, |_, _| ()).expect("the journal opens");
         let (mut journal, _) = open(directory);
         journal.write(|payload| payload.push(1)).expect("written");
         journal.sync().expect("synced");
         let (mut journal, again) = open(journal.files().clone());
-        assert_eq!(again.lost_segments, report.lost_segments, "nobody has acted upon it");
-        journal.acknowledge_losses().expect("there is room");
+        assert_eq!(
+            again.lost_segments, report.lost_segments,
+            "the loss is reported until it is acknowledged"
+        );
+        journal.acknowledge_losses().expect("there is enough space");
         let (_, after) = open(journal.files().clone());
         assert_eq!(after, DamageReport::default());
     }
@@ -135,19 +141,20 @@ fn a_lost_segment_is_reported_until_the_loss_is_acknowledged() {
 
 #[test]
 fn a_journal_without_any_file_is_a_loss() {
-    let (mut journal, report) = Journal::open(Directory::default(), 0, 1, |_, _| ()).expect("it can be read");
+    let (mut journal, report) =
+        Journal::open(Directory::default(), 0, 1, |_, _| ()).expect("the journal opens");
     assert!(report.is_loss());
-    journal.begin().expect("there is room");
-    let (_, report) = Journal::open(journal.files().clone(), 0, 2, |_, _| ()).expect("it can be read");
-    assert!(report.is_loss(), "nobody has acted upon it");
+    journal.begin().expect("there is enough space");
+    let (_, report) = Journal::open(journal.files().clone(), 0, 2, |_, _| ()).expect("the journal opens");
+    assert!(report.is_loss(), "the loss is reported until it is acknowledged");
 }
 
 #[test]
 fn batches_stored_elsewhere_are_not_reported_as_missing() {
     let (mut directory, _) = create_journal();
     directory.damage("1.wal", |bytes| bytes.fill(0));
-    let (mut journal, _) = Journal::open(directory, 36, 1, |_, _| ()).expect("it can be read");
+    let (mut journal, _) = Journal::open(directory, 36, 1, |_, _| ()).expect("the journal opens");
     journal.retire(1).expect("retired");
-    let (_, report) = Journal::open(journal.files().clone(), 36, 1, |_, _| ()).expect("it can be read");
+    let (_, report) = Journal::open(journal.files().clone(), 36, 1, |_, _| ()).expect("the journal opens");
     assert_eq!(report, DamageReport::default());
 }

@@ -74,7 +74,7 @@ fn retired_segments_are_reused() {
         (0..10).for_each(|_| model.write(&mut journal, &mut rng).expect("written"));
         let old = journal.rotate().expect("rotated");
         model.checkpoint = model.synced;
-        assert!(journal.bytes() <= 8_192, "what a start would read");
+        assert!(journal.bytes() <= 8_192, "a start has little of the journal to read");
         journal.retire(old).expect("retired");
         sizes.push(journal.files().list().expect("listed").len());
     }

@@ -76,7 +76,7 @@ impl Model {
         for sequence in self.checkpoint + 1..=self.synced {
             assert!(
                 read.contains_key(&sequence),
-                "{sequence} of {} is gone, with no word: {found:?}",
+                "{sequence} of {} is missing, but no loss is reported: {found:?}",
                 self.synced
             );
         }

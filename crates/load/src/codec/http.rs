@@ -115,7 +115,7 @@ mod tests {
         let mut incoming = BytesMut::from(response);
         let decoded = decode(request, &mut incoming);
         if matches!(decoded, Ok(Some(_))) {
-            assert_eq!(incoming, b"HTTP/1.1 next"[..], "what follows stays");
+            assert_eq!(incoming, b"HTTP/1.1 next"[..], "the bytes of the next response stay in the buffer");
         }
         decoded
     }

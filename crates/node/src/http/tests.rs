@@ -36,11 +36,14 @@ async fn the_next_request_succeeds_after_a_refused_one_with_a_body() {
         tokio::spawn(serve_connection(Box::new(node_stream), client));
         let head =
             format!("POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\ncontent-length: {bytes}\r\n\r\n");
-        stream.write_all(head.as_bytes()).await.expect("room");
+        stream.write_all(head.as_bytes()).await.expect("the write succeeds");
         // The node refuses the content type before it has the body.
         tokio::time::sleep(Duration::from_millis(20)).await;
-        stream.write_all(&vec![b'x'; bytes]).await.expect("room");
-        stream.write_all(b"GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n").await.expect("room");
+        stream.write_all(&vec![b'x'; bytes]).await.expect("the write succeeds");
+        stream
+            .write_all(b"GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n")
+            .await
+            .expect("the write succeeds");
         let mut responses = String::new();
         stream.read_to_string(&mut responses).await.expect("responses");
         let (refusal, rest) = responses.split_once("\r\n\r\n").expect("a response");
@@ -59,7 +62,7 @@ async fn the_connection_stays_open_after_a_body_that_the_client_announced() {
     let request = "POST /cartwheel/cluster/stage HTTP/1.1\r\nhost: n1\r\nexpect: 100-continue\r\n\
                    content-type: application/json\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n\
                    GET /ping HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n";
-    stream.write_all(request.as_bytes()).await.expect("room");
+    stream.write_all(request.as_bytes()).await.expect("the write succeeds");
     let mut responses = String::new();
     stream.read_to_string(&mut responses).await.expect("responses");
     assert!(responses.contains("HTTP/1.1 400") && responses.contains("HTTP/1.1 200"), "{responses}");
@@ -72,7 +75,10 @@ async fn a_client_that_reads_slowly_does_not_keep_an_evicted_connection() {
     let (_stop, client) = connection(&node.api, limiter.acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(100);
     tokio::spawn(serve_connection(Box::new(node_stream), client));
-    stream.write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n").await.expect("room");
+    stream
+        .write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n")
+        .await
+        .expect("the write succeeds");
     let call = node.client_calls.recv().await.expect("a request");
     call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 })).expect("the node waits");
     let reader = tokio::spawn(async move {
@@ -92,7 +98,7 @@ async fn names_of_headers_are_spelled_like_riaks() {
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
     tokio::spawn(serve_connection(Box::new(node_stream), client));
     let request = b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\nconnection: close\r\n\r\n";
-    stream.write_all(request).await.expect("room");
+    stream.write_all(request).await.expect("the write succeeds");
     let call = node.client_calls.recv().await.expect("a request");
     let content = Content {
         usermeta: vec![Pair::new(b"color", b"blue"), Pair::new(b"color", b"red")],
@@ -148,7 +154,10 @@ async fn a_request_whose_client_disconnects_is_counted_as_failed() {
     let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
     let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
     let server = tokio::spawn(serve_connection(Box::new(node_stream), client));
-    stream.write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n").await.expect("room");
+    stream
+        .write_all(b"GET /buckets/b/keys/k HTTP/1.1\r\nhost: n1\r\n\r\n")
+        .await
+        .expect("the write succeeds");
     let _call = node.client_calls.recv().await.expect("a request");
     drop(stream);
     server.await.expect("no panic");

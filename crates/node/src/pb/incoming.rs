@@ -47,7 +47,7 @@ impl From<Refusal> for ReceiveError {
 
 impl<'a> FrameReceiver<'a> {
     pub fn new(bodies: &'a BodyLimits) -> Self {
-        let reserved = bodies.reserve(0).expect("no memory is always free");
+        let reserved = bodies.reserve(0).expect("a reservation of 0 bytes always succeeds");
         Self { bodies, buffer: BytesMut::new(), reserved, frame_began: None }
     }
 
@@ -130,7 +130,7 @@ mod tests {
         let bodies = BodyLimits::new(100, 1_000, TIMEOUT);
         let (mut client, mut node) = pair();
         let mut incoming = FrameReceiver::new(&bodies);
-        client.write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 1, 7, 0, 0]).await.expect("room");
+        client.write_all(&[0, 0, 0, 1, 1, 0, 0, 0, 1, 7, 0, 0]).await.expect("the write succeeds");
         for expected in [code::PING_REQ, code::GET_SERVER_INFO_REQ] {
             let received = incoming.next(&mut node, 100).await.expect("a frame");
             assert_eq!(received.frame.code, expected);
@@ -156,22 +156,22 @@ mod tests {
         let (mut client, mut node) = pair();
         let mut incoming = FrameReceiver::new(&bodies);
         let frame = [[0, 0, 0, 16].as_slice(), &[9; 16]].concat();
-        client.write_all(&frame).await.expect("room");
+        client.write_all(&frame).await.expect("the write succeeds");
         let first = incoming.next(&mut node, 20).await.expect("a frame");
-        client.write_all(&frame).await.expect("room");
+        client.write_all(&frame).await.expect("the write succeeds");
         let Err(ReceiveError::Refused(refusal)) = incoming.next(&mut node, 20).await else {
-            panic!("no room")
+            panic!("expected a refusal for lack of memory")
         };
         assert_eq!(refusal, Refusal::Overloaded { limit: 30 });
         drop((first, incoming));
-        assert!(bodies.reserve(30).is_ok(), "all of it is given back");
+        assert!(bodies.reserve(30).is_ok(), "all reserved memory is released");
     }
 
     #[tokio::test]
     async fn an_oversized_frame_is_refused_by_its_length() {
         let bodies = BodyLimits::new(100, 1_000, TIMEOUT);
         let (mut client, mut node) = pair();
-        client.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("room");
+        client.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("the write succeeds");
         let refused = FrameReceiver::new(&bodies).next(&mut node, 100).await;
         assert!(matches!(refused, Err(ReceiveError::Refused(Refusal::Frame(_)))));
     }

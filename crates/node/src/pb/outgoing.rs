@@ -78,21 +78,21 @@ mod tests {
             let mut read = 0;
             while read < 150_000 {
                 tokio::time::sleep(TIMEOUT / 2).await;
-                read += client.read(&mut [0; 10_000]).await.expect("there is more");
+                read += client.read(&mut [0; 10_000]).await.expect("the stream has not ended");
             }
             client
         });
         let mut out = ResponseWriter::new(&mut node);
         for _ in 0..3 {
-            out.send(&keys()).await.expect("it reads");
+            out.send(&keys()).await.expect("the write succeeds while the other side reads");
         }
-        out.flush().await.expect("it reads");
+        out.flush().await.expect("the write succeeds while the other side reads");
         let client = reader.await.expect("no panic");
         let mut result = Ok(());
         while result.is_ok() {
             result = out.send(&keys()).await;
         }
-        let error = result.expect_err("it reads nothing");
+        let error = result.expect_err("the write times out if the other side does not read");
         assert_eq!(WriteTimeout::of(&error), Some(WriteTimeout(TIMEOUT)));
         drop(client);
     }

@@ -204,7 +204,11 @@ mod tests {
         }
         assert_eq!(queue.dropped, BTreeMap::from([("gossip", 2), ("liveness", 1)]));
         queue.push(gossip(3), 4);
-        assert_eq!(rest(&mut queue), [PONG, swim("a"), swim("b"), swim("c")], "gossip pushes nobody out");
+        assert_eq!(
+            rest(&mut queue),
+            [PONG, swim("a"), swim("b"), swim("c")],
+            "gossip displaces no other message"
+        );
         assert_eq!(queue.dropped["gossip"], 3);
     }
 }

@@ -37,7 +37,10 @@ async fn connect(address: SocketAddr) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.expect("connected");
     let (reader, mut writer) = tokio::io::split(&mut stream);
     let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-    credentials("n1").call("n2", Intent::Messages, &mut reader, &mut writer).await.expect("welcome");
+    credentials("n1")
+        .call("n2", Intent::Messages, &mut reader, &mut writer)
+        .await
+        .expect("the handshake succeeds");
     stream
 }
 
@@ -53,7 +56,7 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let n2 = crate::peer::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
     assert_eq!(result, Err("it does not know the node that asks".to_owned()));
-    assert!(inputs.try_recv().is_err(), "the core has heard of the inquiry");
+    assert!(inputs.try_recv().is_err(), "the inquiry has reached the core");
 }
 
 #[tokio::test]
@@ -63,12 +66,12 @@ async fn thousands_of_half_open_connections_do_not_keep_peers_out() {
     for _ in 0..2_000 {
         strangers.push(TcpStream::connect(address).await.expect("connected"));
     }
-    let _peer = timeout(TIMEOUT, connect(address)).await.expect("in time");
-    let input = inputs.recv().await.expect("heard");
+    let _peer = timeout(TIMEOUT, connect(address)).await.expect("the peer connects before the timeout");
+    let input = inputs.recv().await.expect("the core gets an input");
     assert!(matches!(input, PeerInput::Caller { caller, .. } if caller.name == "n1"));
     // The oldest connections are closed long before their handshake times out.
     wait_until_closed(&mut strangers[0]).await;
-    let evicted = 2_001 - u64::try_from(PENDING_MAX).expect("few");
+    let evicted = 2_001 - u64::try_from(PENDING_MAX).expect("the number fits");
     timeout(TIMEOUT, async {
         while rejections.report().peers_refused < evicted - 1 {
             tokio::task::yield_now().await;
@@ -91,7 +94,7 @@ async fn a_frame_of_a_gibibyte_is_refused_by_its_length() {
 
     // The node also closes the connection of a peer.
     let mut peer = connect(address).await;
-    inputs.recv().await.expect("heard");
+    inputs.recv().await.expect("the core gets an input");
     peer.write_all(&(1_u32 << 30).to_be_bytes()).await.expect("written");
     wait_until_closed(&mut peer).await;
 }

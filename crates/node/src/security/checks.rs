@@ -88,7 +88,10 @@ mod tests {
     impl PasswordChecks {
         /// Prevents all checks from running until the returned value is dropped.
         pub async fn block_all(&self) -> OwnedSemaphorePermit {
-            Arc::clone(&self.running).acquire_many_owned(RUNNING_MAX as u32).await.expect("nobody closes it")
+            Arc::clone(&self.running)
+                .acquire_many_owned(RUNNING_MAX as u32)
+                .await
+                .expect("the semaphore is never closed")
         }
     }
 
@@ -104,19 +107,20 @@ mod tests {
     #[test]
     fn one_address_cannot_fill_the_queue() {
         let checks = PasswordChecks::new();
-        let mut of_address: Vec<_> =
-            (0..PER_ADDRESS_MAX).map(|_| enqueue(&checks, address(1)).expect("room")).collect();
+        let mut of_address: Vec<_> = (0..PER_ADDRESS_MAX)
+            .map(|_| enqueue(&checks, address(1)).expect("the queue is not full"))
+            .collect();
         assert!(enqueue(&checks, address(1)).is_none());
         assert!(enqueue(&checks, address(2)).is_some());
         of_address.pop();
-        assert!(enqueue(&checks, address(1)).is_some(), "one has gone");
+        assert!(enqueue(&checks, address(1)).is_some(), "a place in the queue is free again");
     }
 
     #[test]
     fn the_queue_is_limited_and_forgets_finished_checks() {
         let checks = PasswordChecks::new();
         let all: Vec<_> = (0..QUEUED_MAX)
-            .map(|number| enqueue(&checks, address((number % 8) as u8)).expect("room"))
+            .map(|number| enqueue(&checks, address((number % 8) as u8)).expect("the queue is not full"))
             .collect();
         assert!(enqueue(&checks, address(100)).is_none());
         drop(all);

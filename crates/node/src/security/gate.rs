@@ -454,7 +454,7 @@ mod tests {
         assert_eq!(
             authenticate(&gate, &local, Some("alice:milk")).await,
             Ok("alice".to_owned()),
-            "remembered"
+            "the correct password is cached"
         );
         let with_certificate = from([127, 0, 0, 1], certificate("bob"));
         assert_eq!(authenticate(&gate, &with_certificate, None).await, Ok("bob".to_owned()));
@@ -503,12 +503,16 @@ mod tests {
         assert_eq!(
             authenticate(&gate, &local, Some("alice:milk")).await,
             Ok("alice".to_owned()),
-            "remembered"
+            "the correct password is cached"
         );
         assert_eq!(authenticate(&gate, &other_address, Some("alice:milk")).await, Ok("alice".to_owned()));
         // The checked guesses take long. Wait for the first guess that was refused without a check.
         loop {
-            let guess = guesses.join_next().await.expect("some are not looked at").expect("no panic");
+            let guess = guesses
+                .join_next()
+                .await
+                .expect("some guesses are refused without a check")
+                .expect("no panic");
             match guess.expect_err("a guess") {
                 (503, reason) => break assert_eq!(reason, TOO_MANY_CHECKS),
                 (status, reason) => {
@@ -578,14 +582,14 @@ mod tests {
         });
         let users = with_change(&gate, |policy| {
             for (name, hash) in ["alice", "bob"].iter().zip(hashes) {
-                policy.users.get_mut(*name).expect("there").password = Some(hash);
+                policy.users.get_mut(*name).expect("the user exists").password = Some(hash);
             }
         });
         let policy = users.policy();
         let cost = |name: &str| users.dummy_hash_for(&policy, name).iterations();
         let costs: BTreeSet<u32> = (0..100).map(|number| cost(&format!("user{number}"))).collect();
         assert_eq!(costs, BTreeSet::from([1_000, 5_000]));
-        assert_eq!(cost("mallory"), cost("mallory"), "asked twice, it does not give itself away");
+        assert_eq!(cost("mallory"), cost("mallory"), "an unknown name has the same cost each time");
         let nobody = with_change(&users, |policy| policy.users.clear());
         assert_eq!(nobody.dummy_hash_for(&nobody.policy(), "mallory").iterations(), 600_000);
     }
@@ -603,8 +607,8 @@ mod tests {
         let gate = gate();
         let local = from([127, 0, 0, 1], Proof::NoCertificate);
         let with_certificate = from([127, 0, 0, 1], certificate("bob"));
-        let mut alice = gate.log_in(&local, "alice", "milk").await.expect("let in");
-        let mut bob = gate.log_in(&with_certificate, "bob", "").await.expect("let in");
+        let mut alice = gate.log_in(&local, "alice", "milk").await.expect("the login succeeds");
+        let mut bob = gate.log_in(&with_certificate, "bob", "").await.expect("the login succeeds");
         assert!(gate.principal(&local, &mut alice).is_ok());
 
         let same = with_change(&gate, |policy| policy.grants.clear());
@@ -617,7 +621,7 @@ mod tests {
 
         let milk_again = hash_password("milk");
         let other_password = with_change(&gate, |policy| {
-            policy.users.get_mut("alice").expect("there").password = Some(milk_again);
+            policy.users.get_mut("alice").expect("the user exists").password = Some(milk_again);
         });
         let reason = other_password.principal(&local, &mut alice).expect_err("her password has changed");
         assert!(reason.contains("password of user \"alice\" has changed"), "{reason}");
@@ -632,7 +636,7 @@ mod tests {
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee != Grantee::All));
         let reason = no_source.principal(&local, &mut alice).expect_err("deleted");
         assert_eq!(reason, "no source lets user \"alice\" in from 127.0.0.1 any more");
-        assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "he has one of his own");
+        assert!(no_source.principal(&with_certificate, &mut bob).is_ok(), "bob has a source of his own");
 
         let by_password =
             with_change(&gate, |policy| policy.sources.retain(|source| source.grantee == Grantee::All));
@@ -641,9 +645,13 @@ mod tests {
             gate.principal(&local, &mut alice).is_ok() && gate.principal(&with_certificate, &mut bob).is_ok()
         );
         let off = with_change(&gate, |policy| policy.enabled = Some(false));
-        let mut anybody = off.log_in(&local, "alice", "").await.expect("nobody is asked");
+        let mut anybody =
+            off.log_in(&local, "alice", "").await.expect("any login succeeds while security is off");
         assert!(matches!(off.principal(&local, &mut anybody), Ok(Principal::Anybody)));
-        assert!(gate.principal(&local, &mut anybody).is_err(), "it has proven nothing");
+        assert!(
+            gate.principal(&local, &mut anybody).is_err(),
+            "a login made while security was off is not valid"
+        );
     }
 
     #[tokio::test]

@@ -135,7 +135,7 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
          content-length: {}\r\n\r\n{body}",
         body.len()
     );
-    client.write_all(request.as_bytes()).await.expect("room");
+    client.write_all(request.as_bytes()).await.expect("the write succeeds");
     let mut answer = Vec::new();
     client.read_to_end(&mut answer).await.expect("an answer");
     drop(client);
@@ -178,9 +178,9 @@ pub struct PbClient {
 impl PbClient {
     /// Sends a message, and returns the first message of the response.
     pub async fn send(&mut self, code: u8, body: &[u8]) -> Frame {
-        let length = u32::try_from(body.len() + 1).expect("short");
+        let length = u32::try_from(body.len() + 1).expect("the length is within the limit");
         let message = [&length.to_be_bytes(), [code].as_slice(), body].concat();
-        self.stream.write_all(&message).await.expect("room");
+        self.stream.write_all(&message).await.expect("the write succeeds");
         self.next().await.expect("an answer")
     }
 

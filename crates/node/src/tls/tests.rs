@@ -40,7 +40,7 @@ impl Authority {
         let day = Duration::from_secs(24 * 3_600);
         let now = SystemTime::now();
         params.not_before = (now - 400 * day).into();
-        let days_abs = u32::try_from(days.unsigned_abs()).expect("few") * day;
+        let days_abs = u32::try_from(days.unsigned_abs()).expect("the number fits") * day;
         params.not_after = if days < 0 { now - days_abs } else { now + days_abs }.into();
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("signed");
@@ -93,7 +93,7 @@ async fn nodes_with_certificates_of_one_authority_prove_their_names() {
     let ca = authority.path("ca.pem");
     let (here, there) = connect(&authority.node("n1", &ca), &authority.node("n2", &ca)).await;
     assert_eq!(here, Ok(b'!'));
-    let proof = there.expect("met");
+    let proof = there.expect("the handshake succeeds");
     assert!(proof.proves_name("n1") && !proof.proves_name("n2"), "{proof:?}");
     assert_eq!(proof.common_name(), Some("n1"));
 }
@@ -123,7 +123,7 @@ async fn both_sides_describe_why_the_handshake_failed() {
     assert_error(&here, "n2");
     assert_error(&there, "does not accept our certificate");
     let (here, there) = connect(&plain, &n2).await;
-    assert_eq!(here, Ok(0x15), "an alert, which the handshake knows");
+    assert_eq!(here, Ok(0x15), "the reply is a TLS alert");
     assert_error(&there, "does not use TLS");
     let (here, _) = connect(&n1, &plain).await;
     assert_error(&here, "does not use TLS");
@@ -140,7 +140,10 @@ async fn a_caller_without_a_certificate_is_refused_in_the_tls_handshake() {
     let address = listener.local_addr().expect("an address");
     let here = async {
         let stream = TcpStream::connect(address).await.expect("connected");
-        let mut stream = without_certificate.connect("n2", stream).await.expect("as far as the caller knows");
+        let mut stream = without_certificate
+            .connect("n2", stream)
+            .await
+            .expect("the handshake succeeds on the caller's side");
         stream.read_u8().await.map_err(|error| super::describe_io_error(&error))
     };
     let there = async {
@@ -169,7 +172,7 @@ async fn valid_new_files_are_used_for_new_connections() {
 
     std::fs::copy(authority.path("n1.key"), authority.path("n2.key")).expect("copied");
     n2.reload();
-    assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'), "another's key is not used");
+    assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'), "the key of another certificate is not used");
 }
 
 #[tokio::test]
@@ -199,7 +202,7 @@ async fn a_renewed_certificate_that_peers_refuse_does_not_replace_a_good_one() {
         assert_eq!(connect(&n1, &n2).await.0, Ok(b'!'), "{mistake}");
         assert_eq!(n2.problem(), None);
         let started = authority.node("n2", &ca);
-        let problem = started.problem().expect("known at the start");
+        let problem = started.problem().expect("the problem is detected at the start");
         assert!(
             problem.contains("n2.pem: peers will not accept it: ") && problem.contains(mistake),
             "{problem}"

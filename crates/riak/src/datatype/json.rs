@@ -221,7 +221,7 @@ mod tests {
     }
 
     fn error_text(kind: Kind, body: &'static str) -> String {
-        op(kind, body).expect_err("it makes no sense").to_string()
+        op(kind, body).expect_err("the request is invalid").to_string()
     }
 
     #[test]
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn a_changed_map_is_encoded() {
         let body = r#"{"update":{"n_counter":2,"r_register":{"assign":"hi"},"f_flag":"enable","s_set":{"add_all":["x"]},"m_map":{"update":{"e_flag":"enable"}}}}"#;
-        let op = op(Kind::Map, body).expect("it makes sense");
+        let op = op(Kind::Map, body).expect("the request is valid");
         let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
         let mut value = DataType::new(Kind::Map);
         let dot = Dot { actor, counter: 1 };
@@ -281,7 +281,7 @@ mod tests {
         let encoded = encode(&value, Some(&context));
         let text: Value = serde_json::from_str(&encoded).expect("JSON");
         let body = format!("{{\"remove\":[\"n_counter\"],\"context\":{}}}", text["context"]);
-        let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("it makes sense");
+        let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("the request is valid");
         assert_eq!(decoded, Some(context));
     }
 }

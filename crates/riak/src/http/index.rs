@@ -163,7 +163,7 @@ mod tests {
     }
 
     fn refusal_text(target: &str) -> String {
-        index(target).expect_err("it makes no sense").to_string()
+        index(target).expect_err("the request is invalid").to_string()
     }
 
     fn entry(number: &str, key: &str) -> Entry {
@@ -175,7 +175,7 @@ mod tests {
     fn responses_match_riaks() {
         let entries = [entry("-1", "a"), entry("5", "b")];
         let body = |target: &str| {
-            let response = index(target).expect("understood").whole(&entries);
+            let response = index(target).expect("the request is valid").whole(&entries);
             String::from_utf8(response.body().to_vec()).expect("text")
         };
         assert_eq!(body("/buckets/x/index/n_int/-1/9"), "{\"keys\":[\"a\",\"b\"]}");
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_streamed_response_matches_riaks() {
-        let streamed = index("/buckets/x1/index/b_bin/a/z?stream=true").expect("understood");
+        let streamed = index("/buckets/x1/index/b_bin/a/z?stream=true").expect("the request is valid");
         let entries =
             [Entry { term: "aa".into(), key: "i2".into() }, Entry { term: "bb".into(), key: "i2".into() }];
         let body = [streamed.part("B", entries.iter()), streamed.end("B")].concat();
@@ -207,15 +207,16 @@ mod tests {
         let continuation = index::continuation(&last);
         assert!(continuation.contains('+'), "{continuation}");
         for text in [continuation.replace('+', "%2B"), continuation] {
-            let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}")).expect("understood");
+            let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}"))
+                .expect("the request is valid");
             assert_eq!(next.listing.after.as_ref(), Some(&last), "{text}");
         }
     }
 
     #[test]
     fn a_pattern_keeps_its_bytes() {
-        let index =
-            index("/buckets/b/index/f_bin/a/z?x&term%5Fregex=M%FC+%2B=&term_regex=b").expect("understood");
+        let index = index("/buckets/b/index/f_bin/a/z?x&term%5Fregex=M%FC+%2B=&term_regex=b")
+            .expect("the request is valid");
         assert_eq!(index.term_regex.as_deref(), Some(&b"M\xfc +="[..]));
     }
 

@@ -158,24 +158,24 @@ mod tests {
 
     #[test]
     fn the_path_and_the_query_determine_the_listing() {
-        let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("understood");
+        let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("the request is valid");
         let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b/c".to_vec() };
         assert_eq!((&keys.target, keys.form), (&ListTarget::Keys(bucket), ResponseForm::Stream));
         assert_eq!(keys.listing().timeout, Some(Duration::from_millis(5)));
-        let buckets = list("/buckets?buckets=true").expect("understood");
+        let buckets = list("/buckets?buckets=true").expect("the request is valid");
         assert_eq!(&buckets.target, &ListTarget::Buckets(b"default".to_vec()));
         assert_eq!(buckets.form, ResponseForm::Whole);
-        assert_eq!(list("/buckets/b/keys").expect("understood").form, ResponseForm::Nothing);
+        assert_eq!(list("/buckets/b/keys").expect("the request is valid").form, ResponseForm::Nothing);
         assert_eq!(list("/buckets/b/keys?keys=true&timeout=x"), Err(Refusal::Timeout("x".to_owned())));
-        let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("understood");
+        let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("the request is valid");
         assert_eq!(expired.listing().timeout, Some(Duration::ZERO));
     }
 
     #[test]
     fn the_older_paths_list_the_same_with_properties_unless_they_are_unwanted() {
-        let keys = list("/buckets/b/keys?keys=stream").expect("understood");
+        let keys = list("/buckets/b/keys?keys=stream").expect("the request is valid");
         assert_eq!(list("/riak/b?keys=stream&props=false"), Ok(keys.clone()));
-        let with_props = list("/riak/b?keys=stream").expect("understood");
+        let with_props = list("/riak/b?keys=stream").expect("the request is valid");
         assert_eq!((&with_props.target, with_props.form), (&keys.target, ResponseForm::Stream));
         assert!(with_props.props.is_some());
         assert_eq!(list("/riak?buckets=true"), list("/buckets?buckets=true"));
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn names_are_encoded_as_json_and_errors_have_riaks_texts() {
-        let keys = list("/buckets/b/keys?keys=true").expect("understood");
+        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
         let entry = |key: &'static [u8]| Entry { term: Bytes::new(), key: Bytes::from_static(key) };
         let entries = [entry(b"a\"b"), entry(b"\xff")];
         assert_eq!(keys.names(entries.iter()), "{\"keys\":[\"a\\\"b\",\"\u{fffd}\"]}");
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_node_that_has_not_started_a_listing_responds_with_an_error() {
-        let keys = list("/buckets/b/keys?keys=true").expect("understood");
+        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
         let status = |error| keys.refusal(&error).map(|response| response.status().as_u16());
         assert_eq!(status(CoverageError::NotAMember), Some(503));
         assert_eq!(status(CoverageError::Overloaded { limit: 128 }), Some(503));

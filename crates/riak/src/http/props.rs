@@ -118,7 +118,7 @@ mod tests {
 
     fn refusal(props: &str) -> Refusal {
         let body = format!("{{\"props\":{{{props}}}}}");
-        about("b").props(body.as_bytes()).expect_err("makes no sense")
+        about("b").props(body.as_bytes()).expect_err("the input is invalid")
     }
 
     #[test]
@@ -133,7 +133,7 @@ mod tests {
             ..Props::default()
         };
         let response = about("b").render(Some(&effective(&set)));
-        let again = about("b").props(response.body()).expect("as shown");
+        let again = about("b").props(response.body()).expect("the returned properties are valid input");
         assert_eq!(defaults().with(&again), defaults().with(&set));
         assert_eq!(about("b").render(Some(&effective(&again))).body(), response.body());
     }
@@ -175,7 +175,7 @@ mod tests {
     fn booleans_and_numbers_can_be_written_like_in_riak() {
         let props =
             b"{\"props\":{\"allow_mult\":\"true\",\"notfound_ok\":0,\"hll_precision\":\"12\",\"my\":7}}";
-        let props = about("b").props(props).expect("makes sense");
+        let props = about("b").props(props).expect("the properties are valid");
         assert_eq!((props.allow_mult, props.notfound_ok), (Some(true), Some(false)));
         assert_eq!(props.hll_precision, Some(12));
         assert_eq!(props.others.get(b"my"), Some(&b"7"[..]));

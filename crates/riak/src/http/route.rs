@@ -161,7 +161,7 @@ mod tests {
 
     fn object(path: &str) -> Key {
         match Route::parse(path) {
-            Ok(Route::Object(path, key)) => path.key(&key).expect("short"),
+            Ok(Route::Object(path, key)) => path.key(&key).expect("the length is within the limit"),
             other => panic!("{path} is {other:?}"),
         }
     }

@@ -141,19 +141,19 @@ mod tests {
     fn a_full_page_has_a_continuation_and_decoded_terms() {
         let paged =
             RpbIndexReq { return_terms: Some(true), max_results: Some(1), ..request("n_int", "-2", "9") };
-        let index = Index::new(&paged).expect("understood");
+        let index = Index::new(&paged).expect("the request is valid");
         let entry = Entry { term: Kind::Int.encode(b"-2").expect("an integer"), key: "k".into() };
         let found = index.found(std::slice::from_ref(&entry));
         assert_eq!(found.results, [Pair::new(b"-2", b"k")]);
         let continuation = index.continuation(1, Some(&entry)).expect("the page is full");
         let next = RpbIndexReq { continuation: Some(continuation), ..paged };
-        assert_eq!(Index::new(&next).expect("understood").listing.after, Some(entry));
+        assert_eq!(Index::new(&next).expect("the request is valid").listing.after, Some(entry));
     }
 
     #[test]
     fn invalid_queries_are_refused() {
         let refusal_text =
-            |request: &RpbIndexReq| Index::new(request).expect_err("it makes no sense").to_string();
+            |request: &RpbIndexReq| Index::new(request).expect_err("the request is invalid").to_string();
         assert_eq!(
             refusal_text(&request("bad", "1", "2")),
             "Invalid query: {unknown_field_type,<<\"bad\">>}"

@@ -44,7 +44,7 @@ impl Default for InMemoryNode {
             ("write_once", Props { write_once: Some(true), ..Props::default() }),
         ];
         for (name, props) in types {
-            cluster.create_type(ME, name.into(), props).expect("makes sense");
+            cluster.create_type(ME, name.into(), props).expect("the properties are valid");
             cluster.activate_type(name.as_bytes()).expect("was created");
         }
         Self { keys: HashMap::new(), cluster, defaults, writes: 0 }

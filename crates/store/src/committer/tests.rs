@@ -46,7 +46,7 @@ fn put(n: u64, value: &[u8]) -> Update {
 fn run_committer(opened: &OpenedStore, updates: Vec<(Key, Update)>) -> Vec<StorageCompletion> {
     let (queue, to_apply) = mpsc::channel();
     for (ticket, (key, update)) in (1..).map(Ticket).zip(updates) {
-        queue.send(vec![QueuedUpdate { ticket, key, update }]).expect("the other end is here");
+        queue.send(vec![QueuedUpdate { ticket, key, update }]).expect("the receiver exists");
     }
     drop(queue);
     let seen = Arc::new(Mutex::new(Vec::new()));
@@ -104,7 +104,7 @@ fn updates_of_one_key_in_one_batch_see_each_other() {
 fn a_long_queue_is_cut_into_batches_with_rising_watermarks() {
     let dir = TempDir::new().expect("a directory");
     let opened = open_store(&dir);
-    let many = u64::try_from(2 * BATCH_UPDATES_MAX + 1).expect("small");
+    let many = u64::try_from(2 * BATCH_UPDATES_MAX + 1).expect("the number fits");
     let updates = (1..=many).map(|n| (key(&n.to_string()), put(n, b"milk"))).collect();
     assert_eq!(watermarks(&run_committer(&opened, updates)), [512, 1_024, 1_025]);
     let large = vec![0; BATCH_BYTES_MAX / 2];
@@ -148,8 +148,16 @@ fn a_confirmation_is_durable_after_what_came_before_it() {
     let opened = open_store(&dir);
     let updates = vec![(key("alice"), put(1, b"milk")), (key("alice"), Update::Confirm)];
     assert_eq!(watermarks(&run_committer(&opened, updates)), [2], "in one batch");
-    assert_eq!(watermarks(&run_committer(&opened, vec![(key("alice"), Update::Confirm)])), [1], "alone");
-    assert_eq!(watermarks(&run_committer(&opened, vec![(key("bob"), Update::Confirm)])), [1], "of nothing");
+    assert_eq!(
+        watermarks(&run_committer(&opened, vec![(key("alice"), Update::Confirm)])),
+        [1],
+        "a confirmation alone is reported as durable"
+    );
+    assert_eq!(
+        watermarks(&run_committer(&opened, vec![(key("bob"), Update::Confirm)])),
+        [1],
+        "a confirmation of a missing key is reported as durable"
+    );
     assert_eq!(opened.engine.commits(), 1);
 }
 
@@ -180,7 +188,7 @@ fn after_a_failed_sync_everything_is_refused() {
     opened.faults().fail_syncs();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk"))]);
     assert!(matches!(done[0], StorageCompletion::Applied { result: Ok(Ok(_)), .. }));
-    assert_eq!(done[1..], [StorageCompletion::SyncFailed], "applied, and nothing said about its durability");
+    assert_eq!(done[1..], [StorageCompletion::SyncFailed], "applied, but not reported as durable");
     assert_eq!(run_committer(&opened, vec![(key("bob"), put(2, b"bread"))]), [failed(1)]);
     assert_eq!(opened.engine.read(&key("alice")), Err(StorageError::Failed));
     assert_eq!(opened.engine.scan_hints(NodeId(2), None, 1), Err(StorageError::Failed));

@@ -147,7 +147,9 @@ mod tests {
 
     /// Notes a commit that replaces a record with `now`. It returns the encoded form of `now`.
     fn note_replaced(recent: &RecentRecords, key: &Key, now: Option<&Record>) -> Option<Bytes> {
-        let encoded = now.map(|now| Bytes::from(encode_with_checksum(b"k", now).expect("small")));
+        let encoded = now.map(|now| {
+            Bytes::from(encode_with_checksum(b"k", now).expect("the record is within the size limit"))
+        });
         let before = Some(record(0, &Bytes::new()));
         let change = RecordChange {
             key: key.clone(),
@@ -177,7 +179,8 @@ mod tests {
     fn a_new_record_is_cached_by_its_first_read() {
         let (recent, key) = (RecentRecords::default(), Key::new(b"b", b"k"));
         let new = record(1, &Bytes::from_static(b"value"));
-        let encoded = Some(encode_with_checksum(b"k", &new).expect("small").into());
+        let encoded =
+            Some(encode_with_checksum(b"k", &new).expect("the record is within the size limit").into());
         let change = RecordChange {
             key: key.clone(),
             before: None,

@@ -58,7 +58,8 @@ fn hint_or_tombstone(n: u64) -> Record {
 /// If `now` is `None`, this removes the record.
 pub(super) fn commit(engine: &Engine, key: &Key, now: Option<&Record>) {
     let (disk_key, before) = (encode_key(key), engine.read(key).expect("readable"));
-    let encoded = now.map(|now| encode_with_checksum(&disk_key, now).expect("small").into());
+    let encoded = now
+        .map(|now| encode_with_checksum(&disk_key, now).expect("the record is within the size limit").into());
     let change = RecordChange { key: key.clone(), before, is_damaged: false, now: now.cloned(), encoded };
     engine.commit(&[(disk_key, change)].into()).expect("committed");
     engine.sync().expect("synced");
@@ -94,7 +95,7 @@ fn create_damaged_directory(
     let (size, table) = largest_file(files).expect("a table");
     let mut bytes = fs::read(&table).expect("readable");
     for place in places {
-        bytes[usize::try_from(size * place / 100).expect("small")] ^= 1;
+        bytes[usize::try_from(size * place / 100).expect("the number fits")] ^= 1;
     }
     fs::write(&table, bytes).expect("written");
     (dir, store)
@@ -117,12 +118,12 @@ fn damaged_blocks_are_found_soon_after_the_start_and_only_their_records_are_lost
         let store_that_fails =
             opened.start(PARTITIONS, move |done| done.into_iter().for_each(|it| drop(sender.send(it))));
         let is_told = done.iter().any(|completion| completion == StorageCompletion::SyncFailed);
-        assert!(is_told, "nobody has asked for what is damaged");
+        assert!(is_told, "the scrub finds damage that no request has read");
         drop(store_that_fails);
 
         let opened = Store::open(dir.path(), &identity()).expect("repaired in place");
-        assert_ne!(opened.store, store, "it must not pass for the store that it was");
-        let gaps = Gaps::read(opened.engine.path()).expect("noted").tokens;
+        assert_ne!(opened.store, store, "the store must get a new id");
+        let gaps = Gaps::read(opened.engine.path()).expect("the gaps are recorded").tokens;
         assert!((1..=places.len()).contains(&gaps.len()), "{gaps:?} of {} places", places.len());
         // A block of the engine contains a few records. Records in adjacent blocks may be lost with it.
         let in_gaps = (0..KEYS).filter(|n| contains(&gaps, key(*n).token().0)).count() as u64;
@@ -207,7 +208,7 @@ fn a_damaged_index_is_rebuilt_from_the_records() {
         let SalvageReport { records, gaps, .. } = Store::salvage(dir.path(), &identity()).expect("salvaged");
         assert_eq!(records, KEYS);
 
-        let opened = Store::open(dir.path(), &identity()).expect("whole again");
+        let opened = Store::open(dir.path(), &identity()).expect("the repaired store opens");
         let engine = &opened.engine;
         let sorted = |odd: u64| {
             let mut keys: Vec<Key> = (0..KEYS).filter(|n| n % 2 == odd).map(key).collect();
@@ -231,7 +232,7 @@ fn a_start_completes_an_interrupted_salvage() {
     let kept_as = salvage::set_damaged_aside(dir.path()).expect("renamed");
 
     let opened = Store::open(dir.path(), &identity()).expect("the copy is complete");
-    assert_ne!(opened.store, store, "it must not pass for the store that it was");
+    assert_ne!(opened.store, store, "the store must get a new id");
     let hints = opened.engine.scan_hints(HOME, None, u32::MAX).expect("readable").len();
     let tombstones = opened.engine.scan_tombstones(None, u32::MAX).expect("readable").records.len();
     assert!(hints > 0);
@@ -303,11 +304,11 @@ fn a_crash_while_a_loss_is_handled_does_not_hide_the_loss() {
     db.write(batch).expect("written");
     db.flush();
     drop(db);
-    assert!(!Database::open(&path).expect("readable").1.is_loss(), "the journal does not show it any more");
+    assert!(!Database::open(&path).expect("readable").1.is_loss(), "the journal no longer reports the loss");
     fs::remove_dir(dir.path().join("cluster")).expect("removed");
 
     let opened = Store::open(dir.path(), &identity()).expect("readable");
-    assert_ne!(opened.store, store, "it must not pass for the store that it was");
+    assert_ne!(opened.store, store, "the store must get a new id");
     let held = (0..20).filter(|n| opened.engine.read(&key(*n)).expect("readable").is_some());
     let with_hint: Vec<u64> = held.filter(|n| n % 2 == 1).collect();
     assert!(with_hint.len() >= 9, "one batch was damaged: {with_hint:?}");
@@ -339,7 +340,7 @@ fn a_backup_without_enough_free_space_fails_and_is_removed() {
     assert!(matches!(refused, Err(BackupError::NoRoom { free_min: u64::MAX, .. })), "{refused:?}");
     assert_eq!(file_names(&backups), [""; 0]);
     opened.keep_free(1);
-    opened.engine.back_up(&to).expect("there is room");
+    opened.engine.back_up(&to).expect("there is enough space");
     assert_eq!(file_names(&backups), ["monday"]);
 }
 
@@ -379,7 +380,7 @@ fn a_backup_has_an_empty_journal_and_accepts_later_writes() {
     let (dir, backups) = (TempDir::new().expect("a directory"), TempDir::new().expect("a directory"));
     let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
     fill(&opened.engine, record);
-    assert!(journal_bytes(dir.path()) > 1 << 20, "there is something to be seen in a journal");
+    assert!(journal_bytes(dir.path()) > 1 << 20, "the journal has more than 1 MiB");
     let to = backups.path().join("monday");
     assert_eq!(opened.engine.back_up(&to).expect("copied").records, KEYS);
     assert!(journal_bytes(&to) < 1 << 16, "{} bytes", journal_bytes(&to));

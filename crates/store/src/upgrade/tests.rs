@@ -34,7 +34,7 @@ fn create_fjall_database(path: &Path) -> Content {
     for round in 0..400_u32 {
         let mut batch = db.batch();
         for (number, (name, keyspace)) in (0_u32..).zip(&keyspaces) {
-            let entries = content.get_mut(name).expect("all are there");
+            let entries = content.get_mut(name).expect("the keyspace exists");
             let key = (round * 7 % 90 + number).to_be_bytes().to_vec();
             // Some values are long enough to be compressed.
             let value = vec![round.to_le_bytes()[0]; (round % 10 * 900) as usize];
@@ -96,7 +96,7 @@ fn a_hole_in_the_last_batch_loses_only_that_batch() {
     bytes[end - 60..end - 20].fill(0);
     fs::write(&path, bytes).expect("written");
     let (is_whole, converted) = convert_and_open(dir.path());
-    assert!(is_whole, "nobody was told that it is durable");
+    assert!(is_whole, "the batch was never reported as durable");
     let changed =
         |name| converted[name].iter().filter(|(key, value)| written[name].get(*key) != Some(*value)).count();
     assert!(KEYSPACES.iter().all(|it| changed(it.name()) <= 1));
@@ -115,7 +115,7 @@ fn a_flipped_bit_in_the_old_journal_loses_one_batch_and_is_reported() {
         fs::write(&path, bytes).expect("written");
         let (is_whole, converted) = convert_and_open(dir.path());
         let differ = KEYSPACES.iter().any(|it| converted[it.name()] != written[it.name()]);
-        assert!(!is_whole || !differ, "less without a word, at {place} of {end}");
+        assert!(!is_whole || !differ, "data is missing, but no loss is reported, at {place} of {end}");
         let lost =
             written["records"].iter().filter(|(key, value)| converted["records"].get(*key) != Some(*value));
         assert!(lost.count() <= 1, "at {place} of {end}");
@@ -139,10 +139,14 @@ fn unpack_format_1() -> (TempDir, PathBuf) {
 #[test]
 fn an_interrupted_upgrade_is_completed_by_the_next_start() {
     let (_parent, untouched) = unpack_format_1();
-    let (_, store) = Identity::read(&untouched).expect("readable").expect("there");
+    let (_, store) = Identity::read(&untouched).expect("readable").expect("the path exists");
     let records = |dir: &Path| {
-        let opened = Store::open(dir, &identity()).expect("it opens");
-        assert_eq!((opened.store, opened.hint_totals.len()), (store, 1), "the same store, and what it owes");
+        let opened = Store::open(dir, &identity()).expect("the store opens");
+        assert_eq!(
+            (opened.store, opened.hint_totals.len()),
+            (store, 1),
+            "the store keeps its id and its hints"
+        );
         let mut records = BTreeMap::new();
         opened.tamper(Keyspace::Records.name(), |stored| records.clone_from(stored));
         records
@@ -152,9 +156,10 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
     for done in 0..=STEPS.len() {
         let (_parent, dir) = unpack_format_1();
         let upgrade = Upgrade { dir: dir.clone(), identity: identity(), store };
-        STEPS[..done].iter().for_each(|step| step(&upgrade).expect("done"));
+        STEPS[..done].iter().for_each(|step| step(&upgrade).expect("the step succeeds"));
         if done == 1 {
-            fs::remove_dir_all(engine::new_directory(&dir).join("records")).expect("cut short in the middle");
+            fs::remove_dir_all(engine::new_directory(&dir).join("records"))
+                .expect("the directory is removed");
         }
         assert_eq!(records(&dir), all, "after {done} steps");
         let names =
@@ -167,19 +172,19 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
             "after {done} steps"
         );
         let text = fs::read_to_string(Identity::path(&dir)).expect("text");
-        assert!(text.contains("\nformat = 2\n"), "releases before it refuse: {text}");
+        assert!(text.contains("\nformat = 2\n"), "the identity file names format 2: {text}");
     }
 }
 
 #[test]
 fn a_store_that_lost_batches_of_the_old_journal_gets_a_new_id() {
     let (_parent, dir) = unpack_format_1();
-    let (_, store) = Identity::read(&dir).expect("readable").expect("there");
+    let (_, store) = Identity::read(&dir).expect("readable").expect("the path exists");
     let (path, end) = last_journal_file(&engine::directory(&dir));
     let mut bytes = fs::read(&path).expect("readable");
     bytes[end / 2] ^= 1;
     fs::write(&path, bytes).expect("written");
-    let opened = Store::open(&dir, &identity()).expect("it opens");
+    let opened = Store::open(&dir, &identity()).expect("the store opens");
     assert_ne!(opened.store, store);
     assert!(opened.cluster.is_some() && crate::database::Gaps::read(opened.engine.path()).is_some());
 }

@@ -82,7 +82,7 @@ fn a_store_whose_engine_was_deleted_gets_a_new_id() {
     let (new_store, number, since) = boot_and_close(dir.path());
     assert_ne!(new_store, store);
     assert_eq!((number, since), (2, 2), "although the stop was clean");
-    assert_eq!(boot(dir.path()).0, new_store, "and stays what it has become");
+    assert_eq!(boot(dir.path()).0, new_store, "the store keeps its new id");
 }
 
 #[test]
@@ -120,7 +120,7 @@ fn a_store_whose_engine_lost_durable_commits_gets_a_new_id() {
     let running = start(dir.path());
     running.apply(&key("alice"), put(1, "milk")).expect("stored").expect("applied");
     running.close();
-    assert_eq!(boot(dir.path()).0, store, "nothing is wrong so far");
+    assert_eq!(boot(dir.path()).0, store, "the undamaged store keeps its id");
 
     fs::remove_dir_all(dir.path().join("engine")).expect("removed");
     copy(old.path(), &dir.path().join("engine"));

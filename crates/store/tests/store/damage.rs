@@ -47,7 +47,7 @@ fn create_filled_directory() -> (TempDir, u64, BTreeMap<Key, Siblings>) {
             };
             held.insert(key.clone(), store.apply(&key, update).unwrap().unwrap().siblings);
         }
-        store.save_cluster(save(cluster(3))).expect("kept");
+        store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     }
     let store = open(dir.path()).store.0;
     (dir, store, held)

@@ -32,7 +32,7 @@ fn a_read_sees_every_completed_update() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
     for n in 1..=200 {
-        let (cart, before) = (key("alice"), usize::try_from(n).expect("small"));
+        let (cart, before) = (key("alice"), usize::try_from(n).expect("the number fits"));
         let ticket = store.submit(StorageOp::Apply { key: cart.clone(), update: put(n, &n.to_string()) });
         // The `Applied` completion comes first. The test does not wait for the sync.
         let applied = store.receive();

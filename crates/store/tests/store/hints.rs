@@ -43,7 +43,7 @@ fn a_hint_survives_restarts_until_it_is_deleted() {
         .expect("stored")
         .expect("applied");
     assert!(store.keys_with_hint_for(HOME).is_empty());
-    assert!(store.read(&cart).expect("readable").is_empty(), "this node only stood in");
+    assert!(store.read(&cart).expect("readable").is_empty(), "this node was only a fallback");
     store.close();
     assert!(start(dir.path()).keys_with_hint_for(HOME).is_empty());
 }
@@ -109,7 +109,7 @@ fn a_scan_returns_the_hints_of_one_home_in_key_order() {
 fn a_scan_ends_when_it_has_read_enough_bytes() {
     let dir = TempDir::new().expect("a directory");
     let store = start(dir.path());
-    let value = "m".repeat(usize::try_from(HINT_PAGE_BYTES_MAX / 2).expect("small"));
+    let value = "m".repeat(usize::try_from(HINT_PAGE_BYTES_MAX / 2).expect("the number fits"));
     for n in 1..=5 {
         store
             .apply(&key(&n.to_string()), put_with_hint(n, &value, Some(HOME)))

@@ -105,7 +105,7 @@ fn scan(query: &Query, partitions: &[Partition], after: Option<Entry>, limit: u3
 fn expected(records: &BTreeMap<Key, Siblings>, query: &Query, partitions: &[Partition]) -> Vec<Entry> {
     let scan = scan(query, partitions, None, 1_000);
     let found = scan.of(records.iter(), PARTITIONS, index_entries);
-    assert_eq!(found.next, None, "few enough");
+    assert_eq!(found.next, None, "the result fits into one page");
     found.entries
 }
 
@@ -190,7 +190,7 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     apply_changes(&store, &mut records, 1, 100);
     store.close();
     let opened = open_with(dir.path(), indexing(1));
-    opened.tamper("meta", |meta| drop(meta.remove(&b"index"[..]).expect("there")));
+    opened.tamper("meta", |meta| drop(meta.remove(&b"index"[..]).expect("the key exists")));
     opened.tamper("index", |index| index.clear());
     drop(opened);
     let store = start(dir.path());
@@ -230,7 +230,11 @@ fn another_indexer_builds_the_index_again() {
     apply_changes(&store, &mut records, 1, 100);
     let all: Vec<Partition> = (0..PARTITIONS).map(Partition).collect();
     let query = &queries()[6];
-    assert_eq!(read_all_pages(&store, query, &all, 10), [], "nobody told what values mean");
+    assert_eq!(
+        read_all_pages(&store, query, &all, 10),
+        [],
+        "without an index function, values have no index entries"
+    );
     assert_ne!(read_all_pages(&store, &queries()[2], &all, 10), [], "keys are listed all the same");
     store.close();
     check_index(&start(dir.path()), &records);
@@ -246,7 +250,7 @@ fn a_rebuilt_record_has_exactly_its_new_index_entries() {
     let other = store.apply(&typed("b", "2"), put(2, "f=1")).unwrap().unwrap().siblings;
     store.close();
     open_with(dir.path(), indexing(1)).tamper("records", |records| {
-        let sealed = records.get_mut(&cartwheel_wire::encode_key(&key)[..]).expect("there");
+        let sealed = records.get_mut(&cartwheel_wire::encode_key(&key)[..]).expect("the key exists");
         *sealed.last_mut().expect("not empty") ^= 1;
     });
     let store = start(dir.path());

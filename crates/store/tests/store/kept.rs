@@ -32,8 +32,8 @@ fn the_last_saved_state_is_there_at_the_next_start() {
     let dir = TempDir::new().expect("a directory");
     assert_eq!(open(dir.path()).cluster, None);
     let store = start(dir.path());
-    store.save_cluster(save(cluster(3))).expect("kept");
-    store.save_cluster(save(cluster(4))).expect("kept");
+    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
+    store.save_cluster(save(cluster(4))).expect("the cluster's state is saved");
     drop(store);
     assert_eq!(open(dir.path()).cluster, Some(cluster(4)));
 }
@@ -41,7 +41,7 @@ fn the_last_saved_state_is_there_at_the_next_start() {
 #[test]
 fn a_damaged_state_is_replaced_by_its_copy() {
     let dir = TempDir::new().expect("a directory");
-    start(dir.path()).save_cluster(save(cluster(3))).expect("kept");
+    start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     let good = fs::read(file(dir.path())).expect("a file");
     for bit in (0..good.len() * 8).step_by(7).filter(|bit| bit / 8 > 0) {
         let mut bad = good.clone();
@@ -55,7 +55,7 @@ fn a_damaged_state_is_replaced_by_its_copy() {
         assert_eq!(open(dir.path()).cluster, None, "cut to {len} bytes");
     }
     let store = start(dir.path());
-    store.save_cluster(save(cluster(5))).expect("kept");
+    store.save_cluster(save(cluster(5))).expect("the cluster's state is saved");
     drop(store);
     assert_eq!(open(dir.path()).cluster, Some(cluster(5)));
 }
@@ -63,7 +63,7 @@ fn a_damaged_state_is_replaced_by_its_copy() {
 #[test]
 fn a_state_of_a_later_release_is_not_overwritten() {
     let dir = TempDir::new().expect("a directory");
-    start(dir.path()).save_cluster(save(cluster(3))).expect("kept");
+    start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     fs::write(file(dir.path()), b"\x02whatever").expect("written");
     let refused = Store::open(dir.path(), &identity()).map(|_| ());
     assert!(matches!(refused, Err(OpenError::NewerFormat { found: 2, known: 1, .. })), "{refused:?}");
@@ -75,7 +75,7 @@ fn a_failed_store_saves_no_state() {
     let opened = open(dir.path());
     let faults = opened.faults();
     let store = TestStore::start(opened);
-    store.save_cluster(save(cluster(3))).expect("kept");
+    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     faults.fail_syncs();
     store.submit(StorageOp::Apply { key: key("alice"), update: put(1, "milk") });
     // The completions are `Applied`, and then the failure of the sync.
@@ -90,7 +90,7 @@ fn a_failed_store_saves_no_state() {
 fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_that_names_its_new_id() {
     for lost in ["engine", "boot"] {
         let dir = TempDir::new().expect("a directory");
-        start(dir.path()).save_cluster(save(cluster(3))).expect("kept");
+        start(dir.path()).save_cluster(save(cluster(3))).expect("the cluster's state is saved");
         let path = dir.path().join(lost);
         if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.expect("removed");
         let reports_loss = || {
@@ -98,7 +98,7 @@ fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_tha
             drop(open(dir.path()).start_stepped(8, move |completions| drop(sender.send(completions)), || ()));
             let partitions = (0..8).map(cartwheel_core::ring::Partition).collect();
             done.recv()
-                .expect("news")
+                .expect("the store sends a completion")
                 .contains(&StorageCompletion::Damaged { partitions, may_hold_reaped: false })
         };
         assert!(reports_loss() && reports_loss(), "{lost}");
@@ -111,7 +111,7 @@ fn a_store_that_lost_data_keeps_the_cluster_state_and_reports_the_loss_until_tha
         let mut state = opened.cluster.take().expect("the state outlives the data");
         let node = *state.members.keys().next().expect("a member");
         state.members.update(node, |member| _ = member.boots.entry(opened.store).or_default());
-        TestStore::start(opened).save_cluster(save(state)).expect("kept");
+        TestStore::start(opened).save_cluster(save(state)).expect("the cluster's state is saved");
         assert!(!reports_loss(), "{lost}");
     }
 }
@@ -129,7 +129,7 @@ fn a_directory_with_files_of_two_stores_gets_a_new_id() {
         fs::copy(other.path().join(name), one.path().join(name)).expect("copied");
         let new_store = open(one.path()).store;
         assert!(!known.contains(&new_store), "{name}");
-        assert_eq!(open(one.path()).store, new_store, "and stays what it has become");
+        assert_eq!(open(one.path()).store, new_store, "the store keeps its new id");
     }
 }
 
@@ -166,7 +166,7 @@ fn a_first_start_that_has_crashed_is_no_loss_later() {
     let opened = open(dir.path());
     let id = opened.store;
     let store = TestStore::start(opened);
-    store.save_cluster(save(cluster(3))).expect("kept");
+    store.save_cluster(save(cluster(3))).expect("the cluster's state is saved");
     store.close();
     assert_eq!(open(dir.path()).store, id);
 }

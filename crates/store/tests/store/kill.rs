@@ -28,7 +28,8 @@ fn synced_updates_survive_kill_9() {
 fn run(dir: &Path, kill_after: u64, promises: &mut Promises) {
     promises.begin_boot();
     let mut program = program(dir, &[], u64::MAX);
-    let mut child = program.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("a program of ours");
+    let mut child =
+        program.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().expect("the writer process starts");
     // After the kill, the pipe still contains earlier reports. They all count.
     for line in BufReader::new(child.stdout.take().expect("piped")).lines() {
         promises.read_line(&line.expect("text"));
@@ -37,5 +38,5 @@ fn run(dir: &Path, kill_after: u64, promises: &mut Promises) {
             drop(child.kill());
         }
     }
-    child.wait().expect("it is ours");
+    child.wait().expect("the process has exited");
 }

@@ -182,7 +182,10 @@ impl TestStore {
         loop {
             let page = self.page(scan(after, limit));
             assert!(page.records.len() <= limit as usize, "{} records", page.records.len());
-            assert!(page.next.is_none() || !page.records.is_empty(), "never empty while there is more");
+            assert!(
+                page.next.is_none() || !page.records.is_empty(),
+                "a page that is not the last one is never empty"
+            );
             keys.extend(page.records.into_iter().map(|(key, _)| key));
             (after, pages) = (page.next, pages + 1);
             if after.is_none() {

@@ -60,7 +60,7 @@ fn a_directory_of_a_release_without_the_index_gets_one() {
     store.close();
 
     let opened = open(dir.path());
-    opened.tamper("meta", |meta| drop(meta.remove(&b"tombstones_indexed"[..]).expect("there")));
+    opened.tamper("meta", |meta| drop(meta.remove(&b"tombstones_indexed"[..]).expect("the key exists")));
     opened.tamper("tombstones", |index| index.clear());
     drop(opened);
 

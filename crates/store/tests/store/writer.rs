@@ -49,7 +49,7 @@ pub fn program(dir: &Path, tracer: &[&OsStr], last: u64) -> Command {
 #[test]
 fn writes_until_it_is_killed() {
     if let Some(dir) = std::env::var_os(DIRECTORY) {
-        let last = std::env::var(LAST).expect("set with it").parse().expect("a number");
+        let last = std::env::var(LAST).expect("the parent sets this variable too").parse().expect("a number");
         write(&PathBuf::from(dir), last);
     }
 }

@@ -159,7 +159,7 @@ fn errors_use_riaks_messages() {
 #[test]
 fn the_file_has_priority_and_grants_add_up() {
     let mut shop = shop();
-    shop.run(SecurityRequest::Enable).expect("told");
+    shop.run(SecurityRequest::Enable).expect("the request succeeds");
     let mut file = Policy { enabled: Some(false), ..Policy::default() };
     file.users.insert("oscar".to_owned(), Default::default());
     file.users.insert("staff".to_owned(), Default::default());
@@ -172,7 +172,7 @@ fn the_file_has_priority_and_grants_add_up() {
     assert_eq!(
         merged.users_allowed(Permission::Admin, &Scope::Any),
         ["oscar"],
-        "he comes from where all come from"
+        "the source for all users applies to oscar"
     );
 }
 
@@ -212,7 +212,11 @@ fn a_grant_without_effect_is_refused_with_advice() {
         assert_eq!(shop.0, before);
     }
     let all = grant(&["all"], &["default", "carts"], &["alice"]);
-    assert_eq!(shop.run(SecurityRequest::Grant(all)), Ok(()), "all that can be granted there");
+    assert_eq!(
+        shop.run(SecurityRequest::Grant(all)),
+        Ok(()),
+        "`all` grants the permissions that apply to this scope"
+    );
     let policy = shop.policy();
     assert!(policy.allows("alice", Permission::Delete, &bucket("default", "carts")));
     assert!(!policy.allows("alice", Permission::ListBuckets, &Scope::Type(b"default".to_vec())));
@@ -228,7 +232,10 @@ fn stored_grants_on_the_type_any_have_no_wider_effect_and_are_reported() {
     shop.0.set_metadata(NodeId(1), stored.collect()).expect("stored");
     let policy = shop.policy();
     assert!(!policy.allows("alice", Permission::Index, &bucket("default", "carts")));
-    assert!(policy.allows("alice", Permission::Index, &bucket("any", "carts")), "in a type of that name");
+    assert!(
+        policy.allows("alice", Permission::Index, &bucket("any", "carts")),
+        "the grant holds in the bucket type `any`"
+    );
     let mistakes = |shop: &TestCluster| {
         let report = SecurityReport::of(&shop.0.metadata, &shop.policy(), false);
         report.grants.iter().flat_map(|grant| grant.mistakes.clone()).collect::<Vec<_>>()

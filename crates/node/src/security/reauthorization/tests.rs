@@ -40,21 +40,21 @@ fn changes() -> [PolicyChange; 4] {
 async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
-        match node.node_requests.recv().await.expect("the test asks") {
+        match node.node_requests.recv().await.expect("the test sends a request") {
             NodeRequest::List(ListingRequest::Begin(_, id_sender, parts)) => {
-                id_sender.send(CallId(1)).expect("it waits");
-                parts.send(Ok(part("first", false))).await.expect("it waits");
+                id_sender.send(CallId(1)).expect("the receiver is still waiting");
+                parts.send(Ok(part("first", false))).await.expect("the receiver is still waiting");
                 part_sender = Some(parts);
             }
             NodeRequest::List(ListingRequest::Next(_)) => {
                 node.set_policy(after);
-                let part_sender = part_sender.take().expect("begun");
-                part_sender.send(Ok(part("second", true))).await.expect("it waits");
+                let part_sender = part_sender.take().expect("the listing has begun");
+                part_sender.send(Ok(part("second", true))).await.expect("the receiver is still waiting");
                 return;
             }
             // The listing was cut off.
             NodeRequest::List(ListingRequest::Cancel(_)) => {}
-            _ => panic!("nothing else is asked"),
+            _ => panic!("unexpected request to the node"),
         }
     }
 }
@@ -102,7 +102,7 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         let response = tokio::spawn(async move {
             let request = RpbListKeysReq { bucket: "carts".into(), ..RpbListKeysReq::default() };
             let first = alice.send(code::LIST_KEYS_REQ, &request.encode_to_vec()).await;
-            (first, alice.next().await.expect("there is more"), alice)
+            (first, alice.next().await.expect("the stream has not ended"), alice)
         });
         list(&mut node, &after).await;
         let (first, second, mut alice) = response.await.expect("no panic");
@@ -114,7 +114,11 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         };
         assert_eq!(Outcome::over_pb(&second), expected, "{what}");
         if expected == Outcome::Unauthenticated {
-            assert_eq!(alice.next().await, None, "{what}: whoever could not come in again is shown out");
+            assert_eq!(
+                alice.next().await,
+                None,
+                "{what}: a client whose login is no longer valid is disconnected"
+            );
         }
     }
 }

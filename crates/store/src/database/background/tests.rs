@@ -40,7 +40,7 @@ fn space_is_kept_free_for_the_merge_of_all_new_tables() {
         let mut batch = Batch::default();
         batch.insert(Keyspace::Records, "a", value.clone());
         db.write(batch).expect("written");
-        db.shared.freeze().expect("there is room");
+        db.shared.freeze().expect("there is enough space");
         drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
         assert!(db.shared.pending_bytes() >= db.shared.trees[Keyspace::Records as usize].disk_space());
     }
@@ -63,7 +63,7 @@ fn writes_continue_while_a_long_merge_is_running() {
     };
     for _ in 0..2 * RUNS_MAX_WITHOUT_ROOM {
         write("a");
-        db.shared.freeze().expect("there is room");
+        db.shared.freeze().expect("there is enough space");
         drop(db.shared.tasks.wait(|state| state.frozen.is_empty()));
     }
     assert_eq!(db.shared.runs(), 2 * RUNS_MAX_WITHOUT_ROOM);

@@ -36,7 +36,7 @@ cartwheel_laws::laws! {
         let engine = &opened.engine;
         commit_all(engine, &earlier, |_| ());
         engine.create_trees(PARTITIONS);
-        let trees = engine.trees.get().expect("just planted");
+        let trees = engine.trees.get().expect("the trees were just created");
         let (mut builder, mut discarded) = (TreeBuilder::default(), discarded.into_iter());
         commit_all(engine, &later, |steps| {
             builder.step(engine, steps).expect("readable");
@@ -48,7 +48,7 @@ cartwheel_laws::laws! {
         let built_in_background = hashes(engine);
         (0..PARTITIONS).for_each(|partition| trees.discard(Partition(partition)));
         assert_eq!(engine.trees_missing(), PARTITIONS as usize);
-        assert!(engine.tree_hashes(Partition(0), &[TreeNode::ROOT]).is_err(), "no hash of a tree that is not whole");
+        assert!(engine.tree_hashes(Partition(0), &[TreeNode::ROOT]).is_err(), "an incomplete tree returns no hash");
         assert!(!TreeBuilder::default().step(engine, usize::MAX).expect("readable"));
         built_in_background == hashes(engine)
     }

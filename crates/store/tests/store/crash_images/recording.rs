@@ -79,7 +79,7 @@ impl Recording {
         let tracer =
             [&tracer[..], &[log.path().as_os_str()], faults.as_ref().map_or(&[][..], |it| &it[..])].concat();
         let ended = program(dir, &tracer, last).stdout(Stdio::null()).stderr(Stdio::null()).status();
-        assert!(ended.expect("strace").success(), "the program does not end before its time");
+        assert!(ended.expect("strace").success(), "the program does not exit early");
         let text = fs::read_to_string(log.path()).expect("text");
         let mut reader = Reader {
             dir: dir.to_owned(),
@@ -156,7 +156,7 @@ impl Reader {
         if let Some(begun) = call.strip_suffix(" <unfinished ...>") {
             self.unfinished.insert(thread.to_owned(), (begun.to_owned(), self.events.len()));
         } else if call.starts_with("<... ") {
-            let (begun, before) = self.unfinished.remove(thread).expect("it began");
+            let (begun, before) = self.unfinished.remove(thread).expect("a resumed call has begun earlier");
             let (_, rest) = call.split_once(" resumed>").expect("resumed");
             self.call(&format!("{begun}{rest}"), before);
         } else {
