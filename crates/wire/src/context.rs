@@ -17,14 +17,14 @@ use prost::Message as _;
 
 use crate::error::{DecodeError, check_limit};
 use crate::limits::CONTEXT_BYTES_MAX;
-use crate::schema::version::Vector;
+use crate::proto;
 
 const FORMAT: u8 = 1;
 const HEADER_BYTES: usize = 5;
 
 /// The same context always has the same encoding.
 pub fn encode_context(context: &Context) -> Bytes {
-    let body = Vector::from(&context.0).encode_to_vec();
+    let body = proto::VersionVector::from(&context.0).encode_to_vec();
     [&[FORMAT][..], &checksum(&body).to_le_bytes(), &body].concat().into()
 }
 
@@ -46,7 +46,7 @@ pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     if u32::from_le_bytes(crc) != checksum(body) {
         return Err(DecodeError::ContextChecksum);
     }
-    VersionVector::try_from(Vector::decode(body)?).map(Context)
+    VersionVector::try_from(proto::VersionVector::decode(body)?).map(Context)
 }
 
 fn checksum(body: &[u8]) -> u32 {

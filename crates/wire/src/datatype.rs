@@ -4,15 +4,15 @@ use prost::Message as _;
 
 use crate::error::{DecodeError, check_limit};
 use crate::limits::RECORD_BYTES_MAX;
-use crate::schema::datatype as schema;
+use crate::proto;
 
 /// Uses the same encoding as records and messages.
 pub fn encode_data_type(value: &DataType) -> Bytes {
-    schema::DataType::from(value).encode_to_vec().into()
+    proto::DataType::from(value).encode_to_vec().into()
 }
 
 /// The elements of the result are slices of `bytes`.
 pub fn decode_data_type(bytes: Bytes) -> Result<DataType, DecodeError> {
     check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
-    schema::DataType::decode(bytes)?.try_into()
+    proto::DataType::decode(bytes)?.try_into()
 }

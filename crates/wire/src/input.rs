@@ -12,19 +12,17 @@ use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
 use crate::error::DecodeError;
-use crate::schema::input::{ClientOp, ClientRequest, InputKind};
-use crate::schema::message::PutValue;
-use crate::schema::{input, startup, version};
+use crate::proto::{self, ClientRequest, client_request, input, put, version};
 use crate::split_message::SplitMessage;
 
 pub fn encode_input(input: &Input) -> Vec<u8> {
-    input::Input::from(input).encode_to_vec()
+    proto::Input::from(input).encode_to_vec()
 }
 
 /// Appends an input to `out`. If a peer has sent it, `message` can be the bytes from which it was decoded, so that it need
 /// not be encoded again.
 ///
-/// The frequent inputs with values are written here field by field, with the numbers of the schema, so that the values
+/// The frequent inputs with values are written here field by field, with the numbers of `input.proto`, so that the values
 /// are not copied.
 pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
     match (input, message) {
@@ -44,7 +42,7 @@ pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>)
                 out.put_field(3, |out| {
                     out.put_field(1, |out| put_siblings(out, &change.siblings, Source::Update));
                     if let Some(dot) = &change.dot {
-                        message::encode(2, &version::Dot::from(dot), &mut out.bytes);
+                        message::encode(2, &proto::Dot::from(dot), &mut out.bytes);
                     }
                     change.newly_owed.iter().for_each(|home| fixed64::encode(3, &home.0, &mut out.bytes));
                 });
@@ -62,7 +60,7 @@ enum Source {
 
 fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
     for version in siblings.versions() {
-        let mut fields = version::Version::from(version);
+        let mut fields = proto::Version::from(version);
         let data = fields.value.take_if(|value| matches!(value, version::Value::Data(_)));
         out.put_field(1, |out| {
             fields.encode_raw(&mut out.bytes);
@@ -73,15 +71,15 @@ fn put_siblings(out: &mut SplitMessage, siblings: &Siblings, source: Source) {
     }
 }
 
-fn put_converted(out: &mut SplitMessage, mut input: input::Input) {
+fn put_converted(out: &mut SplitMessage, mut input: proto::Input) {
     let data = match &mut input.kind {
-        Some(InputKind::Client(ClientRequest { op: Some(ClientOp::Put(put)), .. })) => {
-            put.value.take_if(|value| matches!(value, PutValue::Data(_)))
+        Some(input::Kind::Client(ClientRequest { op: Some(client_request::Op::Put(put)), .. })) => {
+            put.value.take_if(|value| matches!(value, put::Value::Data(_)))
         }
         _ => None,
     };
     input.encode_raw(&mut out.bytes);
-    if let Some(PutValue::Data(data)) = data {
+    if let Some(put::Value::Data(data)) = data {
         // Protobuf merges a message that occurs twice. So the value completes the put that was written without it.
         out.put_field(1, |out| out.put_field(7, |out| out.put_value(8, data, None)));
     }
@@ -106,22 +104,22 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
 
 /// The values of the result are slices of `bytes`.
 pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
-    input::Input::decode(bytes)?.try_into()
+    proto::Input::decode(bytes)?.try_into()
 }
 
 /// Leaves out the planted bug ([`flaw`](Config::flaw)), which real nodes do not have.
 pub fn encode_config(config: &Config) -> Vec<u8> {
-    startup::Config::from(config).encode_to_vec()
+    proto::Config::from(config).encode_to_vec()
 }
 
 pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
-    startup::Config::decode(bytes)?.try_into()
+    proto::Config::decode(bytes)?.try_into()
 }
 
 pub fn encode_boot(boot: &Boot) -> Vec<u8> {
-    startup::Boot::from(boot).encode_to_vec()
+    proto::Boot::from(boot).encode_to_vec()
 }
 
 pub fn decode_boot(bytes: Bytes) -> Result<Boot, DecodeError> {
-    startup::Boot::decode(bytes)?.try_into()
+    proto::Boot::decode(bytes)?.try_into()
 }

@@ -2,7 +2,8 @@
 //! inputs for the flight recorder.
 //!
 //! The format is protobuf, because the bytes outlive the release that wrote them: the nodes of a cluster are upgraded one by
-//! one, and later releases read the disks of earlier ones. The format evolves by these rules:
+//! one, and later releases read the disks of earlier ones. The files in `proto/` define the format.
+//! It evolves by these rules:
 //!
 //! - Fields are only added, never removed. A reader ignores fields that it does not know.
 //! - A *choice* is a field with several variants, such as the kind of a message, result or value. A reader refuses variants
@@ -24,8 +25,8 @@ mod input;
 mod key;
 pub mod limits;
 mod message;
+mod proto;
 mod record;
-mod schema;
 mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};

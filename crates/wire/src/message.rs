@@ -4,7 +4,7 @@ use prost::Message as _;
 
 use crate::error::{DecodeError, check_limit};
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::schema::message::Envelope;
+use crate::proto::Envelope;
 
 /// The caller adds the frame, with the length and the checksum.
 ///

@@ -9,7 +9,7 @@ use crate::limits::{
     DEFERRED_CONTEXTS_MAX, DEFERRED_REMOVALS_MAX, ELEMENTS_MAX, NODES_MAX, RECORD_BYTES_MAX, SIBLINGS_MAX,
     VECTOR_ENTRIES_MAX,
 };
-use crate::schema::version as schema;
+use crate::proto;
 
 /// The store adds the version and the checksum.
 ///
@@ -31,7 +31,7 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
         }
     }
     check_limit("nodes", record.hints.len(), NODES_MAX)?;
-    let record = schema::Record::from(record);
+    let record = proto::Record::from(record);
     let length = record.encoded_len();
     check_limit("bytes of a record", length, RECORD_BYTES_MAX)?;
     let mut bytes = Vec::with_capacity(header.len() + length);
@@ -43,8 +43,8 @@ pub fn encode_record_after(header: &[u8], record: &Record) -> Result<Vec<u8>, En
 /// Returns the number of bytes that an encoded record has after its siblings. The value of the last sibling ends directly before
 /// them.
 pub fn bytes_after_siblings(record: &Record) -> usize {
-    let owed = record.hints.iter().map(|home| home.0).collect();
-    schema::Record { siblings: None, kept: record.last_dot.as_ref().map(Into::into), owed }.encoded_len()
+    let hints = record.hints.iter().map(|home| home.0).collect();
+    proto::Record { siblings: None, last_dot: record.last_dot.as_ref().map(Into::into), hints }.encoded_len()
 }
 
 fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
@@ -78,5 +78,5 @@ fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), EncodeE
 /// The values of the result are slices of `bytes`.
 pub fn decode_record(bytes: Bytes) -> Result<Record, DecodeError> {
     crate::error::check_limit("bytes of a record", bytes.len(), RECORD_BYTES_MAX)?;
-    schema::Record::decode(bytes)?.try_into()
+    proto::Record::decode(bytes)?.try_into()
 }

@@ -1,4 +1,4 @@
-pub(super) mod props;
+pub mod props;
 
 use std::collections::BTreeMap;
 
@@ -9,127 +9,163 @@ use cartwheel_core::membership::{
 };
 use cartwheel_core::ring::{HOMES_MAX, Partition, Phase, Ring, RingEpoch, RingVersion};
 
-use super::{Wire, decode_list, nodes, out_of_range, required, required_choice};
+use super::{
+    Codes, Result, choice, copy, decode_list, decode_nodes, from_code, narrow, out_of_range, present,
+    required, to_code,
+};
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{ADDRESS_BYTES_MAX, LIVES_MAX, NAME_BYTES_MAX, PARTITIONS_MAX};
-use crate::schema::NoData;
-use crate::schema::cluster as schema;
+use crate::proto::{self, staged_change};
 
-codes!("member status", MemberStatus: Joining, Member, Leaving, Left, Removed);
-codes!("departure", Departure: Alive, Dead);
-codes!("phase", Phase: Copying, Switching);
-
-const _: () = assert!(PARTITIONS_MAX == Ring::PARTITIONS_MAX as usize, "the limit is the ring's");
-
-convert! {
-    required Cluster = schema::Cluster {
-        [ring: "cluster.ring", staged: "cluster.staged", founding, fence]
-            {Cluster { members, ring, staged, fence, n, founding, props, types, metadata }}
-            = {schema::Cluster { members, ring, staged, n, founding, fence, props, types, metadata }}
-            encode {
-                let (members, n) = (Some(members.iter().map(encode_member).collect()), n.to_wire());
-                let props = (!props.is_empty()).then(|| props.iter().map(props::encode_props).collect());
-                let types = (!types.is_empty()).then(|| types.iter().map(props::encode_type).collect());
-                let metadata = (!metadata.is_empty()).then(|| metadata.iter().map(encode_entry).collect());
-            }
-            decode {
-                let members = decode_list("members", required("cluster.members", members)?, decode_member)?;
-                let n = u8::from_wire(n, "cluster.n")?;
-                let ring = Ring::with_founding_n(&ring, n);
-                let metadata = metadata.unwrap_or_default();
-                let metadata: Metadata = decode_list("entries kept for drivers", metadata, decode_entry)?;
-                // Properties can have been set under a higher N, even if that was taken back since.
-                let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
-                let decode_props = |written| props::decode_checked(written, n_max);
-                let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
-                let types = decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n_max))?;
-            }
+impl From<&Cluster> for proto::Cluster {
+    fn from(cluster: &Cluster) -> Self {
+        let Cluster { members, ring, staged, fence, n, founding, props, types, metadata } = cluster;
+        Self {
+            members: Some(members.iter().map(encode_member).collect()),
+            ring: Some(ring.into()),
+            staged: Some(staged.into()),
+            n: u32::from(*n),
+            founding: *founding,
+            fence: *fence,
+            props: (!props.is_empty()).then(|| props.iter().map(props::encode_props).collect()),
+            types: (!types.is_empty()).then(|| types.iter().map(props::encode_type).collect()),
+            metadata: (!metadata.is_empty()).then(|| metadata.iter().map(encode_entry).collect()),
+        }
     }
 }
 
-fn encode_member((node, member): (&NodeId, &Member)) -> schema::Member {
-    schema::Member { node: node.0, ..member.into() }
-}
-
-fn decode_member(member: schema::Member) -> Result<(NodeId, Member), DecodeError> {
-    Ok((NodeId(member.node), member.try_into()?))
-}
-
-convert! {
-    required Member = schema::Member {
-        [contact: "member.contact", share: "member.share", status, progress: "member.progress"]
-            {Member { status, contact, share, progress, boots, lost }}
-            = {schema::Member { node, status, contact, share, progress, boots, lost }}
-            encode {
-                let node = 0;
-                let boot = |(store, LastBoot { number, lives }): (&StoreId, &LastBoot)| schema::Boot {
-                    store: store.0,
-                    number: *number,
-                    lives: lives.iter().copied().collect(),
-                };
-                let (boots, lost) = (Some(boots.iter().map(boot).collect()), lost.to_wire());
-            }
-            decode {
-                _ = node;
-                let boots = required("member.boots", boots)?;
-                let boots = decode_list("stores of a member", boots, decode_boot)?;
-                let lost = lost.map(Register::<bool>::try_from).transpose()?.unwrap_or_default();
-            }
+impl TryFrom<proto::Cluster> for Cluster {
+    type Error = DecodeError;
+    fn try_from(cluster: proto::Cluster) -> Result<Self> {
+        let proto::Cluster { members, ring, staged, n, founding, fence, props, types, metadata } = cluster;
+        let (ring, staged) = (required("cluster.ring", ring)?, required("cluster.staged", staged)?);
+        let members = decode_list("members", present("cluster.members", members)?, decode_member)?;
+        let n = narrow("cluster.n", n)?;
+        let ring = Ring::with_founding_n(&ring, n);
+        let metadata: Metadata = decode_list("metadata entries", metadata.unwrap_or_default(), decode_entry)?;
+        // Properties can have been set under a higher N, even if that was taken back since.
+        let n_max = if metadata.contains_key(&b"cluster-n"[..]) { u8::MAX } else { n };
+        let decode_props = |written| props::decode_checked(written, n_max);
+        let props = decode_list("buckets with properties", props.unwrap_or_default(), decode_props)?;
+        let types =
+            decode_list("bucket types", types.unwrap_or_default(), |it| props::decode_type(it, n_max))?;
+        Ok(Self { members, ring, staged, fence, n, founding, props, types, metadata })
     }
 }
 
-fn decode_boot(boot: schema::Boot) -> Result<(StoreId, LastBoot), DecodeError> {
-    check_limit("boots of one number", boot.lives.len(), LIVES_MAX)?;
-    Ok((StoreId(boot.store), LastBoot { number: boot.number, lives: boot.lives.into_iter().collect() }))
-}
+const STATUSES: &Codes<MemberStatus, proto::MemberStatus> = &[
+    (MemberStatus::Joining, proto::MemberStatus::Joining),
+    (MemberStatus::Member, proto::MemberStatus::Member),
+    (MemberStatus::Leaving, proto::MemberStatus::Leaving),
+    (MemberStatus::Left, proto::MemberStatus::Left),
+    (MemberStatus::Removed, proto::MemberStatus::Removed),
+];
 
-convert! {
-    required Register<bool> = schema::LossRegister {
-        [count, by, value] {Register { count, by, value }} = {schema::LossRegister { count, by, is_lost: value }}
+fn encode_member((node, member): (&NodeId, &Member)) -> proto::Member {
+    let Member { status, contact, share, progress, boots, lost } = member;
+    let Register { count, by, value: is_lost } = *lost;
+    proto::Member {
+        node: node.0,
+        status: to_code(STATUSES, *status),
+        contact: Some(contact.into()),
+        share: Some(share.into()),
+        progress: Some(progress.into()),
+        boots: Some(boots.iter().map(encode_boot).collect()),
+        lost: Some(proto::LossRegister { count, by: by.0, is_lost }),
     }
 }
 
-convert! {
-    required Register<Contact> = schema::Contact {
-        [count, by] {Register { count, by, value: Contact { name, address } }}
-            = {schema::Contact { count, by, name, address }}
-            encode { let (name, address) = (name.clone(), address.clone()); }
-            decode {
-                check_limit("bytes of a member's name", name.len(), NAME_BYTES_MAX)?;
-                check_limit("bytes of a member's address", address.len(), ADDRESS_BYTES_MAX)?;
-            }
+fn decode_member(member: proto::Member) -> Result<(NodeId, Member)> {
+    let proto::Member { node, status, contact, share, progress, boots, lost } = member;
+    let proto::LossRegister { count, by, is_lost } = lost.unwrap_or_default();
+    let member = Member {
+        contact: required("member.contact", contact)?,
+        share: required("member.share", share)?,
+        status: from_code("member status", STATUSES, status)?,
+        progress: required("member.progress", progress)?,
+        boots: decode_list("stores of a member", present("member.boots", boots)?, decode_boot)?,
+        lost: Register { count, by: NodeId(by), value: is_lost },
+    };
+    Ok((NodeId(node), member))
+}
+
+fn encode_boot((store, LastBoot { number, lives }): (&StoreId, &LastBoot)) -> proto::LastBoot {
+    proto::LastBoot { store: store.0, number: *number, lives: lives.iter().copied().collect() }
+}
+
+fn decode_boot(proto::LastBoot { store, number, lives }: proto::LastBoot) -> Result<(StoreId, LastBoot)> {
+    check_limit("boots of one number", lives.len(), LIVES_MAX)?;
+    Ok((StoreId(store), LastBoot { number, lives: lives.into_iter().collect() }))
+}
+
+impl From<&Register<Contact>> for proto::Contact {
+    fn from(Register { count, by, value: Contact { name, address } }: &Register<Contact>) -> Self {
+        Self { count: *count, by: by.0, name: name.clone(), address: address.clone() }
     }
 }
 
-convert! {
-    required Register<Share> = schema::WrittenShare {
-        [count, by, value: "member.share.share"] {Register { count, by, value }}
-            = {schema::WrittenShare { count, by, share: value }}
+impl TryFrom<proto::Contact> for Register<Contact> {
+    type Error = DecodeError;
+    fn try_from(proto::Contact { count, by, name, address }: proto::Contact) -> Result<Self> {
+        check_limit("bytes of a member's name", name.len(), NAME_BYTES_MAX)?;
+        check_limit("bytes of a member's address", address.len(), ADDRESS_BYTES_MAX)?;
+        Ok(Self { count, by: NodeId(by), value: Contact { name, address } })
     }
 }
 
-convert! {
-    required Share = schema::Share {
-        [weight] {Share { weight, zone }} = {schema::Share { weight, zone }}
-            encode { let zone = zone.clone(); }
-            decode { check_limit("bytes of a zone", zone.len(), NAME_BYTES_MAX)?; }
+impl From<&Register<Share>> for proto::WrittenShare {
+    fn from(Register { count, by, value }: &Register<Share>) -> Self {
+        Self { count: *count, by: by.0, share: Some(value.into()) }
     }
 }
 
-same_fields! { RingVersion = schema::RingVersion [epoch, fingerprint] }
-
-convert! {
-    required Progress = schema::Progress {
-        [seen: "progress.seen"] {Progress { seen, received }} = {schema::Progress { seen, received }}
-            encode { let received = received.iter().map(|partition| partition.0).collect(); }
-            decode {
-                check_limit("partitions", received.len(), PARTITIONS_MAX)?;
-                let received = received.into_iter().map(Partition).collect();
-            }
+impl TryFrom<proto::WrittenShare> for Register<Share> {
+    type Error = DecodeError;
+    fn try_from(proto::WrittenShare { count, by, share }: proto::WrittenShare) -> Result<Self> {
+        Ok(Self { count, by: NodeId(by), value: required("member.share.share", share)? })
     }
 }
 
-impl From<&Ring> for schema::Ring {
+impl From<&Share> for proto::Share {
+    fn from(Share { weight, zone }: &Share) -> Self {
+        Self { weight: u32::from(*weight), zone: zone.clone() }
+    }
+}
+
+impl TryFrom<proto::Share> for Share {
+    type Error = DecodeError;
+    fn try_from(proto::Share { weight, zone }: proto::Share) -> Result<Self> {
+        check_limit("bytes of a zone", zone.len(), NAME_BYTES_MAX)?;
+        Ok(Self { weight: narrow("weight", weight)?, zone })
+    }
+}
+
+const _: () =
+    assert!(PARTITIONS_MAX == Ring::PARTITIONS_MAX as usize, "the limit must equal that of the ring");
+
+impl From<&Progress> for proto::Progress {
+    fn from(Progress { seen: RingVersion { epoch, fingerprint }, received }: &Progress) -> Self {
+        Self {
+            seen: Some(proto::RingVersion { epoch: epoch.0, fingerprint: *fingerprint }),
+            received: received.iter().map(|partition| partition.0).collect(),
+        }
+    }
+}
+
+impl TryFrom<proto::Progress> for Progress {
+    type Error = DecodeError;
+    fn try_from(proto::Progress { seen, received }: proto::Progress) -> Result<Self> {
+        let proto::RingVersion { epoch, fingerprint } = present("progress.seen", seen)?;
+        check_limit("partitions", received.len(), PARTITIONS_MAX)?;
+        let received = received.into_iter().map(Partition).collect();
+        Ok(Self { seen: RingVersion { epoch: RingEpoch(epoch), fingerprint }, received })
+    }
+}
+
+const PHASES: &Codes<Phase, proto::Phase> =
+    &[(Phase::Copying, proto::Phase::Copying), (Phase::Switching, proto::Phase::Switching)];
+
+impl From<&Ring> for proto::Ring {
     fn from(ring: &Ring) -> Self {
         let position: BTreeMap<NodeId, u32> = ring.members().iter().copied().zip(0..).collect();
         let positions =
@@ -143,23 +179,27 @@ impl From<&Ring> for schema::Ring {
             nodes: ring.members().iter().map(|node| node.0).collect(),
             owners: positions(ring.homes()),
             partitions: if has_one_home_each { 0 } else { ring.partitions() },
-            next: next
-                .map(|(phase, next)| schema::NextOwners { phase: phase.to_wire(), owners: positions(next) }),
+            next: next.map(|(phase, next)| proto::NextOwners {
+                phase: to_code(PHASES, phase),
+                owners: positions(next),
+            }),
         }
     }
 }
 
-impl TryFrom<schema::Ring> for Ring {
+impl TryFrom<proto::Ring> for Ring {
     type Error = DecodeError;
-    fn try_from(ring: schema::Ring) -> Result<Self, DecodeError> {
-        let nodes = nodes(ring.nodes)?;
-        let owners = decode_owners(&nodes, &ring.owners)?;
-        let decode_next = |schema::NextOwners { phase, owners }| {
-            Ok::<_, DecodeError>((Phase::from_wire(phase, "phase")?, decode_owners(&nodes, &owners)?))
+    fn try_from(
+        proto::Ring { epoch, nodes, owners: positions, next, partitions }: proto::Ring,
+    ) -> Result<Self> {
+        let nodes = decode_nodes(nodes)?;
+        let owners = decode_owners(&nodes, &positions)?;
+        let decode_next = |proto::NextOwners { phase, owners }| {
+            Ok::<_, DecodeError>((from_code("phase", PHASES, phase)?, decode_owners(&nodes, &owners)?))
         };
-        let refused = |_| out_of_range("ring.owners", ring.owners.len());
-        let (epoch, next) = (RingEpoch(ring.epoch), ring.next.map(decode_next).transpose()?);
-        match ring.partitions {
+        let refused = |_| out_of_range("ring.owners", positions.len());
+        let (epoch, next) = (RingEpoch(epoch), next.map(decode_next).transpose()?);
+        match partitions {
             0 => Self::from_parts(epoch, owners, next),
             partitions => Self::from_homes(epoch, partitions, owners, next),
         }
@@ -167,7 +207,7 @@ impl TryFrom<schema::Ring> for Ring {
     }
 }
 
-fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>, DecodeError> {
+fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>> {
     check_limit("homes", positions.len(), HOMES_MAX)?;
     let owner = |&position: &u32| {
         let node = usize::try_from(position).ok().and_then(|position| nodes.get(position));
@@ -176,46 +216,58 @@ fn decode_owners(nodes: &[NodeId], positions: &[u32]) -> Result<Vec<NodeId>, Dec
     positions.iter().map(owner).collect()
 }
 
-wire!(required Ring = schema::Ring);
-
-convert! {
-    required Register<BTreeMap<NodeId, Change>> = schema::StagedChanges {
-        [count, by] {Register { count, by, value }} = {schema::StagedChanges { count, by, changes }}
-            encode { let changes = Some(value.iter().map(encode_staged).collect()); }
-            decode {
-                let changes = required("staged.changes", changes)?;
-                let value = decode_list("staged changes", changes, decode_staged)?;
-            }
+impl From<&Register<BTreeMap<NodeId, Change>>> for proto::StagedChanges {
+    fn from(Register { count, by, value }: &Register<BTreeMap<NodeId, Change>>) -> Self {
+        Self { count: *count, by: by.0, changes: Some(value.iter().map(encode_staged).collect()) }
     }
 }
 
-pub(super) fn encode_staged((node, change): (&NodeId, &Change)) -> schema::StagedChange {
-    schema::StagedChange { node: node.0, change: Some(change.into()) }
-}
-
-pub(super) fn decode_staged(staged: schema::StagedChange) -> Result<(NodeId, Change), DecodeError> {
-    Ok((NodeId(staged.node), required_choice("staged.change", staged.change)?.try_into()?))
-}
-
-convert! {
-    required_choice Change = schema::Change {
-        [share] {Change::Join(share)} = {schema::Change::Join(share)}
-        [share] {Change::Reshare(share)} = {schema::Change::Reshare(share)}
-        [] {Change::Leave} = {schema::Change::Leave(NoData {})}
-        [with, departure] {Change::Replace { with, departure }}
-            = {schema::Change::Replace(schema::Replacement { with, departure })}
-        [] {Change::Remove} = {schema::Change::Remove(NoData {})}
+impl TryFrom<proto::StagedChanges> for Register<BTreeMap<NodeId, Change>> {
+    type Error = DecodeError;
+    fn try_from(proto::StagedChanges { count, by, changes }: proto::StagedChanges) -> Result<Self> {
+        let value = decode_list("staged changes", present("staged.changes", changes)?, decode_staged)?;
+        Ok(Self { count, by: NodeId(by), value })
     }
 }
 
-pub(super) fn encode_entry((name, entry): (&Vec<u8>, &Register<Option<MetadataValue>>)) -> schema::Entry {
-    let value = entry.value.as_ref().map(|value| value.0.to_wire());
-    schema::Entry { name: name.to_wire(), count: entry.count, by: entry.by.0, value }
+const DEPARTURES: &Codes<Departure, proto::Departure> =
+    &[(Departure::Alive, proto::Departure::Alive), (Departure::Dead, proto::Departure::Dead)];
+
+pub fn encode_staged((node, change): (&NodeId, &Change)) -> proto::StagedChange {
+    let change = match change {
+        Change::Join(share) => staged_change::Change::Join(share.into()),
+        Change::Reshare(share) => staged_change::Change::Reshare(share.into()),
+        Change::Leave => staged_change::Change::Leave(()),
+        Change::Remove => staged_change::Change::Remove(()),
+        Change::Replace { with, departure } => staged_change::Change::Replace(proto::Replacement {
+            with: with.0,
+            departure: to_code(DEPARTURES, *departure),
+        }),
+    };
+    proto::StagedChange { node: node.0, change: Some(change) }
 }
 
-fn decode_entry(
-    schema::Entry { name, count, by, value }: schema::Entry,
-) -> Result<(Vec<u8>, Register<Option<MetadataValue>>), DecodeError> {
+pub fn decode_staged(proto::StagedChange { node, change }: proto::StagedChange) -> Result<(NodeId, Change)> {
+    let change = match choice("staged.change", change)? {
+        staged_change::Change::Join(share) => Change::Join(share.try_into()?),
+        staged_change::Change::Reshare(share) => Change::Reshare(share.try_into()?),
+        staged_change::Change::Leave(()) => Change::Leave,
+        staged_change::Change::Remove(()) => Change::Remove,
+        staged_change::Change::Replace(proto::Replacement { with, departure }) => {
+            Change::Replace { with: NodeId(with), departure: from_code("departure", DEPARTURES, departure)? }
+        }
+    };
+    Ok((NodeId(node), change))
+}
+
+pub fn encode_entry((name, entry): (&Vec<u8>, &Register<Option<MetadataValue>>)) -> proto::MetadataEntry {
+    let Register { count, by, value } = entry;
+    let value = value.as_ref().map(|value| copy(&value.0));
+    proto::MetadataEntry { name: copy(name), count: *count, by: by.0, value }
+}
+
+fn decode_entry(entry: proto::MetadataEntry) -> Result<(Vec<u8>, Register<Option<MetadataValue>>)> {
+    let proto::MetadataEntry { name, count, by, value } = entry;
     check_limit("bytes of an entry's name", name.len(), METADATA_NAME_BYTES_MAX)?;
     let value = value.map(|value| MetadataValue(value.into()));
     Ok((name.into(), Register { count, by: NodeId(by), value }))

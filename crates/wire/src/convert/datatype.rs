@@ -10,24 +10,24 @@ use cartwheel_core::datatype::{
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
 use super::{
-    Wire, checked_items, decode_list, from_halves, out_of_range, required, required_choice, to_halves,
+    Codes, Result, checked_items, choice, decode_all, decode_list, encode_all, from_code, from_halves,
+    optional, out_of_range, present, required, to_code, to_halves,
 };
 use crate::error::{DecodeError, check_limit};
 use crate::limits::RECENT_REQUESTS_MAX;
-use crate::schema::datatype as schema;
-use crate::schema::version::Vector;
-use crate::schema::{FlatMessage, NoData};
+use crate::proto::removal::Removed;
+use crate::proto::{self, data_type, map_entry};
 
-impl From<&DataType> for schema::DataType {
+impl From<&DataType> for proto::DataType {
     fn from(value: &DataType) -> Self {
         let positions = ClockPositions(value.clock());
         let state = match value.state() {
-            State::Counter(counter) => schema::State::Counter(positions.encode_counter(counter)),
-            State::Set(set) => schema::State::Set(positions.encode_set(set)),
-            State::Map(map) => schema::State::Map(positions.encode_map(map)),
-            State::Hll(hll) => schema::State::Hll(hll.into()),
+            State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
+            State::Set(set) => data_type::State::Set(positions.encode_set(set)),
+            State::Map(map) => data_type::State::Map(positions.encode_map(map)),
+            State::Hll(hll) => data_type::State::Hll(hll.into()),
             State::GSet(set) => {
-                schema::State::GSet(set.iter().map(|it| positions.encode_element(it, [])).collect())
+                data_type::State::Gset(set.iter().map(|it| positions.encode_element(it, [])).collect())
             }
         };
         let deferred = value.deferred();
@@ -39,41 +39,40 @@ impl From<&DataType> for schema::DataType {
     }
 }
 
-wire!(required DataType = schema::DataType);
-
-impl TryFrom<schema::DataType> for DataType {
+impl TryFrom<proto::DataType> for DataType {
     type Error = DecodeError;
-    fn try_from(value: schema::DataType) -> Result<Self, DecodeError> {
-        let clock = VersionVector::from_wire(value.clock, "data_type.clock")?;
+    fn try_from(proto::DataType { clock, state, deferred }: proto::DataType) -> Result<Self> {
+        let clock: VersionVector = required("data_type.clock", clock)?;
         let positions = ClockPositions(&clock);
-        let state = match required_choice("data_type.state", value.state)? {
-            schema::State::Counter(counter) => State::Counter(positions.decode_counter(counter)?),
-            schema::State::Set(set) => State::Set(positions.decode_set(set)?),
-            schema::State::Map(map) => State::Map(positions.decode_map(map, 1)?),
-            schema::State::Hll(hll) => State::Hll(hll.try_into()?),
-            schema::State::GSet(set) => {
+        let state = match choice("data_type.state", state)? {
+            data_type::State::Counter(counter) => State::Counter(positions.decode_counter(counter)?),
+            data_type::State::Set(set) => State::Set(positions.decode_set(set)?),
+            data_type::State::Map(map) => State::Map(positions.decode_map(map, 1)?),
+            data_type::State::Hll(hll) => State::Hll(hll.try_into()?),
+            data_type::State::Gset(set) => {
                 State::GSet(decode_list("elements", set, |element| Ok(element.value))?)
             }
         };
-        let deferred = value.deferred.map(TryInto::try_into).transpose()?.unwrap_or_default();
+        let deferred = optional(deferred)?.unwrap_or_default();
         Ok(Self::from_parts(clock, state, deferred))
     }
 }
 
-/// The clock of a value. The dots in the encoded value refer to actors by their position in this clock.
+/// The dots in an encoded value refer to actors by their position in the clock of the value.
 struct ClockPositions<'a>(&'a VersionVector);
 
 impl ClockPositions<'_> {
     fn position(&self, actor: Actor) -> u32 {
         let at = self.0.entries().binary_search_by_key(&actor, |dot| dot.actor);
-        u32::try_from(at.expect("a value has seen all of its dots")).expect("clocks are short")
+        u32::try_from(at.expect("a value has seen all of its dots"))
+            .expect("a clock has fewer than 2^32 entries")
     }
 
     fn encode_dots<'b>(&self, dots: impl IntoIterator<Item = &'b Dot>) -> Vec<u64> {
         dots.into_iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter]).collect()
     }
 
-    fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot, DecodeError> {
+    fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot> {
         let entry = usize::try_from(position).ok().and_then(|position| self.0.entries().get(position));
         let last = *entry.ok_or_else(|| out_of_range("place of an actor", position))?;
         match counter {
@@ -83,7 +82,7 @@ impl ClockPositions<'_> {
         }
     }
 
-    fn decode_dots(&self, numbers: &[u64]) -> Result<DotSet, DecodeError> {
+    fn decode_dots(&self, numbers: &[u64]) -> Result<DotSet> {
         let (pairs, rest) = numbers.as_chunks::<2>();
         if !rest.is_empty() {
             return Err(out_of_range("numbers of dots", numbers.len()));
@@ -91,29 +90,39 @@ impl ClockPositions<'_> {
         pairs.iter().map(|&[position, counter]| self.decode_dot(position, counter)).collect()
     }
 
-    fn encode_counter(&self, Counter(counts): &Counter) -> schema::Counter {
+    fn encode_counter(&self, Counter(counts): &Counter) -> proto::CountList {
         counts.iter().map(|(&actor, count)| self.encode_count(actor, count)).collect()
     }
 
-    fn encode_count(&self, actor: Actor, count: &Count) -> schema::Count {
-        let (increments_high, increments_low) = to_halves(count.increments);
-        let (decrements_high, decrements_low) = to_halves(count.decrements);
-        schema::Count {
+    fn encode_count(&self, actor: Actor, count: &Count) -> proto::Count {
+        let Count { counter, increments, decrements, ref recent } = *count;
+        let (increments_high, increments_low) = to_halves(increments);
+        let (decrements_high, decrements_low) = to_halves(decrements);
+        proto::Count {
             actor: self.position(actor),
-            counter: count.counter,
+            counter,
             increments_high,
             increments_low,
             decrements_high,
             decrements_low,
-            requests: count.recent.iter().map(|recent| recent.request).collect(),
-            amounts: count.recent.iter().map(|recent| recent.amount).collect(),
+            requests: recent.iter().map(|recent| recent.request).collect(),
+            amounts: recent.iter().map(|recent| recent.amount).collect(),
         }
     }
 
-    fn decode_counter(&self, counter: schema::Counter) -> Result<Counter, DecodeError> {
-        let count = |count: schema::Count| {
-            let dot = self.decode_dot(count.actor.into(), count.counter)?;
-            let (requests, amounts) = (count.requests, count.amounts);
+    fn decode_counter(&self, counter: proto::CountList) -> Result<Counter> {
+        let count = |count: proto::Count| {
+            let proto::Count {
+                actor,
+                counter,
+                increments_high,
+                increments_low,
+                decrements_high,
+                decrements_low,
+                requests,
+                amounts,
+            } = count;
+            let dot = self.decode_dot(actor.into(), counter)?;
             check_limit("recent requests", requests.len(), RECENT_REQUESTS_MAX)?;
             if requests.len() != amounts.len() {
                 return Err(out_of_range("amounts of requests", amounts.len()));
@@ -121,8 +130,8 @@ impl ClockPositions<'_> {
             let recent = requests.into_iter().zip(amounts);
             let count = Count {
                 counter: dot.counter,
-                increments: from_halves(count.increments_high, count.increments_low),
-                decrements: from_halves(count.decrements_high, count.decrements_low),
+                increments: from_halves(increments_high, increments_low),
+                decrements: from_halves(decrements_high, decrements_low),
                 recent: recent.map(|(request, amount)| RecentRequest { request, amount }).collect(),
             };
             Ok((dot.actor, count))
@@ -130,26 +139,26 @@ impl ClockPositions<'_> {
         decode_list("counts", counter, count).map(Counter)
     }
 
-    fn encode_element<'b>(&self, value: &Bytes, dots: impl IntoIterator<Item = &'b Dot>) -> schema::Element {
-        schema::Element { value: value.clone(), dots: self.encode_dots(dots) }
+    fn encode_element<'b>(&self, value: &Bytes, dots: impl IntoIterator<Item = &'b Dot>) -> proto::Element {
+        proto::Element { value: value.clone(), dots: self.encode_dots(dots) }
     }
 
-    fn encode_set(&self, Set(elements): &Set) -> schema::Elements {
+    fn encode_set(&self, Set(elements): &Set) -> proto::ElementList {
         elements.iter().map(|(value, dots)| self.encode_element(value, dots.dots())).collect()
     }
 
-    fn decode_set(&self, set: schema::Elements) -> Result<Set, DecodeError> {
-        let element = |schema::Element { value, dots }| Ok((value, self.decode_dots(&dots)?));
+    fn decode_set(&self, set: proto::ElementList) -> Result<Set> {
+        let element = |proto::Element { value, dots }| Ok((value, self.decode_dots(&dots)?));
         decode_list("elements", set, element).map(Set)
     }
 
-    fn encode_register(&self, Register(values): &Register) -> schema::Elements {
+    fn encode_register(&self, Register(values): &Register) -> proto::ElementList {
         values.iter().map(|(dot, value)| self.encode_element(value, [dot])).collect()
     }
 
-    fn decode_register(&self, register: schema::Elements) -> Result<Register, DecodeError> {
+    fn decode_register(&self, register: proto::ElementList) -> Result<Register> {
         let mut values = BTreeMap::new();
-        for schema::Element { value, dots } in checked_items("values of a register", register)? {
+        for proto::Element { value, dots } in checked_items("values of a register", register)? {
             for &dot in self.decode_dots(&dots)?.dots() {
                 values.insert(dot, value.clone());
             }
@@ -157,41 +166,41 @@ impl ClockPositions<'_> {
         Ok(Register(values))
     }
 
-    fn encode_map(&self, Map(fields): &Map) -> schema::Map {
-        let entry = |(field, entry): (&Field, &Entry)| schema::Entry {
+    fn encode_map(&self, Map(fields): &Map) -> proto::MapEntryList {
+        let entry = |(field, Entry { presence, value }): (&Field, &Entry)| proto::MapEntry {
             name: field.name.clone(),
-            presence: self.encode_dots(entry.presence.dots()),
-            value: Some(match &entry.value {
-                FieldValue::Counter(counter) => schema::FieldValue::Counter(self.encode_counter(counter)),
-                FieldValue::Register(values) => schema::FieldValue::Register(self.encode_register(values)),
-                FieldValue::Map(map) => schema::FieldValue::Map(self.encode_map(map)),
+            presence: self.encode_dots(presence.dots()),
+            value: Some(match value {
+                FieldValue::Counter(counter) => map_entry::Value::Counter(self.encode_counter(counter)),
+                FieldValue::Register(values) => map_entry::Value::Register(self.encode_register(values)),
+                FieldValue::Map(map) => map_entry::Value::Map(self.encode_map(map)),
                 FieldValue::Flag(Flag(dots)) => {
-                    schema::FieldValue::Flag(schema::Dots { dots: self.encode_dots(dots.dots()) })
+                    map_entry::Value::Flag(proto::Dots { dots: self.encode_dots(dots.dots()) })
                 }
-                FieldValue::Set(set) => schema::FieldValue::Set(self.encode_set(set)),
+                FieldValue::Set(set) => map_entry::Value::Set(self.encode_set(set)),
             }),
         };
         fields.iter().map(entry).collect()
     }
 
-    fn decode_map(&self, map: schema::Map, depth: usize) -> Result<Map, DecodeError> {
+    fn decode_map(&self, map: proto::MapEntryList, depth: usize) -> Result<Map> {
         check_limit("maps within maps", depth, DEPTH_MAX)?;
-        let entry = |entry: schema::Entry| {
-            let presence = self.decode_dots(&entry.presence)?;
-            let value = match required_choice("entry.value", entry.value)? {
-                schema::FieldValue::Counter(counter) => FieldValue::Counter(self.decode_counter(counter)?),
-                schema::FieldValue::Register(values) => FieldValue::Register(self.decode_register(values)?),
-                schema::FieldValue::Map(map) => FieldValue::Map(self.decode_map(map, depth + 1)?),
-                schema::FieldValue::Flag(flag) => FieldValue::Flag(Flag(self.decode_dots(&flag.dots)?)),
-                schema::FieldValue::Set(set) => FieldValue::Set(self.decode_set(set)?),
+        let entry = |proto::MapEntry { name, presence, value }| {
+            let presence = self.decode_dots(&presence)?;
+            let value = match choice("entry.value", value)? {
+                map_entry::Value::Counter(counter) => FieldValue::Counter(self.decode_counter(counter)?),
+                map_entry::Value::Register(values) => FieldValue::Register(self.decode_register(values)?),
+                map_entry::Value::Map(map) => FieldValue::Map(self.decode_map(map, depth + 1)?),
+                map_entry::Value::Flag(flag) => FieldValue::Flag(Flag(self.decode_dots(&flag.dots)?)),
+                map_entry::Value::Set(set) => FieldValue::Set(self.decode_set(set)?),
             };
-            Ok((Field { name: entry.name, kind: value.kind() }, Entry { presence, value }))
+            Ok((Field { name, kind: value.kind() }, Entry { presence, value }))
         };
         decode_list("fields", map, entry).map(Map)
     }
 }
 
-impl From<&Hll> for schema::Hll {
+impl From<&Hll> for proto::Hll {
     fn from(hll: &Hll) -> Self {
         let registers = hll.registers();
         let counting = (0..=u16::MAX).zip(registers).filter(|(_, rank)| **rank > 0);
@@ -208,47 +217,47 @@ impl From<&Hll> for schema::Hll {
     }
 }
 
-impl TryFrom<schema::Hll> for Hll {
+impl TryFrom<proto::Hll> for Hll {
     type Error = DecodeError;
-    fn try_from(hll: schema::Hll) -> Result<Self, DecodeError> {
-        if !(u32::from(PRECISION_MIN)..=u32::from(PRECISION_MAX)).contains(&hll.precision) {
-            return Err(out_of_range("hll.precision", hll.precision));
+    fn try_from(proto::Hll { precision, dense, sparse }: proto::Hll) -> Result<Self> {
+        if !(u32::from(PRECISION_MIN)..=u32::from(PRECISION_MAX)).contains(&precision) {
+            return Err(out_of_range("hll.precision", precision));
         }
-        let mut registers = Vec::from(hll.dense);
+        let mut registers = Vec::from(dense);
         if registers.is_empty() {
-            registers.resize(1 << hll.precision, 0);
+            registers.resize(1 << precision, 0);
         }
         let bad = |at: usize| out_of_range("registers of a HyperLogLog", at);
-        let (triples, rest) = hll.sparse.as_chunks::<3>();
+        let (triples, rest) = sparse.as_chunks::<3>();
         if !rest.is_empty() {
-            return Err(bad(hll.sparse.len()));
+            return Err(bad(sparse.len()));
         }
         for &[low, high, rank] in triples {
             let at = usize::from(u16::from_le_bytes([low, high]));
             *registers.get_mut(at).ok_or_else(|| bad(at))? = rank;
         }
         let len = registers.len();
-        let is_precise = len == 1 << hll.precision;
+        let is_precise = len == 1 << precision;
         Self::from_registers(registers).filter(|_| is_precise).ok_or_else(|| bad(len))
     }
 }
 
-impl From<&DeferredRemovals> for schema::DeferredRemovals {
+impl From<&DeferredRemovals> for proto::RemovalGroupList {
     fn from(DeferredRemovals(waiting): &DeferredRemovals) -> Self {
-        let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| schema::RemovalGroup {
-            seen: Some(Vector { dots: Some(FlatMessage(seen.iter().map(Into::into).collect())), latest: 0 }),
+        let group = |(seen, removals): (&Vec<Dot>, &BTreeSet<Removal>)| proto::RemovalGroup {
+            seen: Some(proto::VersionVector { dots: encode_all(seen), latest: 0 }),
             removals: Some(removals.iter().map(Into::into).collect()),
         };
         waiting.iter().map(group).collect()
     }
 }
 
-impl TryFrom<schema::DeferredRemovals> for DeferredRemovals {
+impl TryFrom<proto::RemovalGroupList> for DeferredRemovals {
     type Error = DecodeError;
-    fn try_from(deferred: schema::DeferredRemovals) -> Result<Self, DecodeError> {
-        let group = |waiting: schema::RemovalGroup| {
-            let seen = VersionVector::from_wire(waiting.seen, "waiting.seen")?;
-            let removals = required("waiting.removals", waiting.removals)?;
+    fn try_from(deferred: proto::RemovalGroupList) -> Result<Self> {
+        let group = |proto::RemovalGroup { seen, removals }| {
+            let seen: VersionVector = required("waiting.seen", seen)?;
+            let removals = present("waiting.removals", removals)?;
             let removals = decode_list("deferred removes", removals, Removal::try_from)?;
             Ok((seen.entries().to_vec(), removals))
         };
@@ -256,19 +265,48 @@ impl TryFrom<schema::DeferredRemovals> for DeferredRemovals {
     }
 }
 
-same_fields! {
-    Removal = schema::Removal [path, removed: "removal.removed"]
-    decode { check_limit("maps within maps", Vec::len(&path), DEPTH_MAX)?; }
-}
-
-convert! {
-    required_choice RemovalTarget = schema::RemovalTarget {
-        [] {RemovalTarget::Field} = {schema::RemovalTarget::Field(NoData {})}
-        [element] {RemovalTarget::Element(element)} = {schema::RemovalTarget::Element(element)}
-        [] {RemovalTarget::Flag} = {schema::RemovalTarget::Flag(NoData {})}
+impl From<&Removal> for proto::Removal {
+    fn from(Removal { path, removed }: &Removal) -> Self {
+        let removed = match removed {
+            RemovalTarget::Field => Removed::Field(()),
+            RemovalTarget::Flag => Removed::Flag(()),
+            RemovalTarget::Element(element) => Removed::Element(element.clone()),
+        };
+        Self { path: encode_all(path), removed: Some(removed) }
     }
 }
 
-codes!("kind of field", FieldKind: Counter, Register, Map, Flag, Set);
+impl TryFrom<proto::Removal> for Removal {
+    type Error = DecodeError;
+    fn try_from(proto::Removal { path, removed }: proto::Removal) -> Result<Self> {
+        check_limit("maps within maps", path.len(), DEPTH_MAX)?;
+        let path = decode_all(path)?;
+        let removed = match choice("removal.removed", removed)? {
+            Removed::Field(()) => RemovalTarget::Field,
+            Removed::Flag(()) => RemovalTarget::Flag,
+            Removed::Element(element) => RemovalTarget::Element(element),
+        };
+        Ok(Self { path, removed })
+    }
+}
 
-same_fields! { Field = schema::Field [name, kind] }
+const FIELD_KINDS: &Codes<FieldKind, proto::FieldKind> = &[
+    (FieldKind::Counter, proto::FieldKind::Counter),
+    (FieldKind::Register, proto::FieldKind::Register),
+    (FieldKind::Map, proto::FieldKind::Map),
+    (FieldKind::Flag, proto::FieldKind::Flag),
+    (FieldKind::Set, proto::FieldKind::Set),
+];
+
+impl From<&Field> for proto::Field {
+    fn from(Field { name, kind }: &Field) -> Self {
+        Self { name: name.clone(), kind: to_code(FIELD_KINDS, *kind) }
+    }
+}
+
+impl TryFrom<proto::Field> for Field {
+    type Error = DecodeError;
+    fn try_from(proto::Field { name, kind }: proto::Field) -> Result<Self> {
+        Ok(Self { name, kind: from_code("kind of field", FIELD_KINDS, kind)? })
+    }
+}

@@ -1,125 +1,246 @@
-//! Converts forwarded puts, and the results of requests.
+use std::sync::Arc;
+use std::time::Duration;
 
+use cartwheel_core::id::{OpId, RequestId};
 use cartwheel_core::message::ForwardMessage;
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, InvalidRequest, Needs, QuorumKind, UnmetCondition};
 
-use super::{Wire, nodes, unknown};
-use crate::schema::NoData;
-use crate::schema::message::{
-    self as schema, ClientError as Error, ClientErrorKind as Kind, Forward, ForwardBody, PutValue, Reply,
-    ReplyResult, Request, SiblingsOverflow, Tally, UnmetQuorum,
+use super::record::{decode_expiry, encode_expiry};
+use super::{
+    Codes, Result, choice, decode_nodes, encode_nodes, from_code, from_halves, narrow, optional, required,
+    to_code, to_halves, to_nanos,
 };
+use crate::error::DecodeError;
+use crate::proto::client_error::Kind;
+use crate::proto::forward::Body;
+use crate::proto::{self, forward_reply, forwarded_put};
 
-convert! {
-    required ForwardMessage = Forward {
-        [op, request, key: "request.key", context: "request.context", value: "request.value",
-            n: "request.n", w: "request.w", pw: "request.pw", time_left, expiry]
-            {ForwardMessage::Request {
-                op, request, key, context, value, time_left, expiry,
-                needs: Needs { n, total: w, homes: pw, sloppy },
-            }}
-            = {Forward { op, body: Some(ForwardBody::Request(Request {
-                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, expiry, is_offer: false,
-            })) }}
-            encode { let strict = !sloppy; }
-            decode { let sloppy = !strict; }
-        [op, request, key: "request.key", context: "request.context", value: "request.value",
-            n: "request.n", w: "request.w", pw: "request.pw", time_left, expiry]
-            {ForwardMessage::Offer {
-                op, request, key, context, value, time_left, expiry,
-                needs: Needs { n, total: w, homes: pw, sloppy },
-            }}
-            = {Forward { op, body: Some(ForwardBody::Request(Request {
-                request, key, time_left_ns: time_left, context, w, n, pw, strict, value, expiry, is_offer: true,
-            })) }}
-            encode { let strict = !sloppy; }
-            decode { let sloppy = !strict; }
-        [op, ticket] {ForwardMessage::Ready { op, ticket }} = {Forward { op, body: Some(ForwardBody::Ready(ticket)) }}
-        [op, error] {ForwardMessage::Declined { op, error }} = {Forward { op, body: Some(ForwardBody::Declined(error)) }}
-        [op, ticket, key: "proceed.key"] {ForwardMessage::Proceed { op, ticket, key }}
-            = {Forward { op, body: Some(ForwardBody::Proceed(schema::Proceed { key, ticket })) }}
-        [op, ticket] {ForwardMessage::Withdraw { op, ticket }} = {Forward { op, body: Some(ForwardBody::Withdraw(ticket)) }}
-        [op, dot] {ForwardMessage::Ended { op, dot }} = {Forward { op, body: Some(ForwardBody::Ended(schema::Ended { dot })) }}
-        [op] {ForwardMessage::Accepted { op }}
-            = {Forward { op, body: Some(ForwardBody::Accepted(NoData {})) }}
-        [op, result: "reply.result"] {ForwardMessage::Reply { op, result }}
-            = {Forward { op, body: Some(ForwardBody::Reply(Reply { result })) }}
-        unknown { Forward { body: None, .. } => unknown("forward.body") }
-    }
-}
-
-convert! {
-    required_choice Result<Answer, ClientError> = ReplyResult {
-        [answer] {Ok(answer)} = {ReplyResult::Answer(answer)}
-        [error] {Err(error)} = {ReplyResult::Error(error)}
-    }
-}
-
-convert! {
-    required_choice WriteContent = PutValue {
-        [data] {WriteContent::Value(Value::Data(data))} = {PutValue::Data(data)}
-        [] {WriteContent::Value(Value::Tombstone)} = {PutValue::Tombstone(NoData {})}
-        [value] {WriteContent::Value(Value::DataType(value))} = {PutValue::DataType(value)}
-        [mutation] {WriteContent::Changed(mutation)} = {PutValue::Changed(mutation)}
-    }
-}
-
-convert! {
-    required_choice Value = PutValue {
-        [data] {Value::Data(data)} = {PutValue::Data(data)}
-        [] {Value::Tombstone} = {PutValue::Tombstone(NoData {})}
-        [value] {Value::DataType(value)} = {PutValue::DataType(value)}
-        unknown { PutValue::Changed(_) => unknown("put.value") }
-    }
-}
-
-convert! {
-    required Answer = schema::Answer {
-        [siblings: "answer.siblings", dot, seen] {Answer { siblings, seen, dot, by }}
-            = {schema::Answer { siblings, dot, by, seen }}
-            encode { let by = Wire::to_wire(by); }
-            decode { let by = nodes(by)?; }
-    }
-}
-
-codes!("quorum", QuorumKind: R, Pr, W, Pw);
-codes!("condition", UnmetCondition: Found, NotFound, Modified);
-
-convert! {
-    required ClientError = Error {
-        // Older releases do not know this error. They get an error that has the same effect: they do not try another
-        // coordinator, and tell the client that no replica has stored the write.
-        [key: "siblings_too_large.key", bytes, limit] {ClientError::SiblingsTooLarge { key, bytes, limit }}
-            = {Error { kind, siblings_too_large: Some(SiblingsOverflow { key, bytes, limit }) }}
-            encode {
-                let unmet = UnmetQuorum { needed: 1, got: 0, quorum: QuorumKind::W.to_wire() };
-                let kind = Some(Kind::QuorumUnmet(unmet));
+impl From<&ForwardMessage> for proto::Forward {
+    fn from(message: &ForwardMessage) -> Self {
+        let (op, body) = match message {
+            ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
+            | ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry } => {
+                let (request_high, request_low) = to_halves(request.0);
+                let Needs { n, total, homes, sloppy } = *needs;
+                let put = proto::ForwardedPut {
+                    request_high,
+                    request_low,
+                    key: Some(key.into()),
+                    context: Some(context.into()),
+                    value: Some(value.into()),
+                    n: n.into(),
+                    w: total.into(),
+                    pw: homes.into(),
+                    strict: !sloppy,
+                    time_left_ns: to_nanos(*time_left),
+                    expiry: encode_expiry(*expiry),
+                    is_offer: matches!(message, ForwardMessage::Offer { .. }),
+                };
+                (op, Body::Request(put))
             }
-            decode { _ = kind; }
-        [asked, n] {ClientError::Invalid(InvalidRequest::Quorum { asked, n })}
-            = {Error { kind: Some(Kind::InvalidQuorum(schema::InvalidCount { asked, n })), siblings_too_large: None }}
-        [asked, n] {ClientError::Invalid(InvalidRequest::Replicas { asked, n })}
-            = {Error { kind: Some(Kind::InvalidReplicas(schema::InvalidCount { asked, n })), siblings_too_large: None }}
-        [limit] {ClientError::Overloaded { limit }}
-            = {Error { kind: Some(Kind::Overloaded(limit)), siblings_too_large: None }}
-        [needed, got] {ClientError::Timeout { needed, got }}
-            = {Error { kind: Some(Kind::Timeout(Tally { needed, got })), siblings_too_large: None }}
-        [needed, got, quorum] {ClientError::QuorumUnmet { quorum, needed, got }}
-            = {Error { kind: Some(Kind::QuorumUnmet(UnmetQuorum { needed, got, quorum })), siblings_too_large: None }}
-        [] {ClientError::StorageFailed}
-            = {Error { kind: Some(Kind::StorageFailed(NoData {})), siblings_too_large: None }}
-        [condition] {ClientError::Unfit(condition)}
-            = {Error { kind: Some(Kind::Unfit(condition)), siblings_too_large: None }}
-        [] {ClientError::NotAMember}
-            = {Error { kind: Some(Kind::NotAMember(NoData {})), siblings_too_large: None }}
-        [] {ClientError::NoType}
-            = {Error { kind: Some(Kind::NoType(NoData {})), siblings_too_large: None }}
-        [] {ClientError::Invalid(InvalidRequest::OneValue)}
-            = {Error { kind: Some(Kind::OneValue(NoData {})), siblings_too_large: None }}
-        [refusal] {ClientError::Refused(refusal)}
-            = {Error { kind: Some(Kind::Refused(refusal)), siblings_too_large: None }}
-        unknown { Error { kind: None, siblings_too_large: None } => unknown("client_error.kind") }
+            ForwardMessage::Ready { op, ticket } => (op, Body::Ready(ticket.0)),
+            ForwardMessage::Withdraw { op, ticket } => (op, Body::Withdraw(ticket.0)),
+            ForwardMessage::Declined { op, error } => (op, Body::Declined(error.into())),
+            ForwardMessage::Proceed { op, ticket, key } => {
+                (op, Body::Proceed(proto::Proceed { key: Some(key.into()), ticket: ticket.0 }))
+            }
+            ForwardMessage::Ended { op, dot } => {
+                (op, Body::Ended(proto::Ended { dot: dot.as_ref().map(Into::into) }))
+            }
+            ForwardMessage::Accepted { op } => (op, Body::Accepted(())),
+            ForwardMessage::Reply { op, result } => {
+                let result = match result {
+                    Ok(answer) => forward_reply::Result::Answer(answer.into()),
+                    Err(error) => forward_reply::Result::Error(error.into()),
+                };
+                (op, Body::Reply(proto::ForwardReply { result: Some(result) }))
+            }
+        };
+        Self { op: op.0, body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::Forward> for ForwardMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Forward { op, body }: proto::Forward) -> Result<Self> {
+        let op = OpId(op);
+        Ok(match choice("forward.body", body)? {
+            Body::Request(put) => decode_put(op, put)?,
+            Body::Ready(ticket) => Self::Ready { op, ticket: OpId(ticket) },
+            Body::Withdraw(ticket) => Self::Withdraw { op, ticket: OpId(ticket) },
+            Body::Declined(error) => Self::Declined { op, error: error.try_into()? },
+            Body::Proceed(proto::Proceed { key, ticket }) => {
+                Self::Proceed { op, ticket: OpId(ticket), key: required("proceed.key", key)? }
+            }
+            Body::Ended(proto::Ended { dot }) => Self::Ended { op, dot: optional(dot)? },
+            Body::Accepted(()) => Self::Accepted { op },
+            Body::Reply(proto::ForwardReply { result }) => match choice("reply.result", result)? {
+                forward_reply::Result::Answer(answer) => Self::Reply { op, result: Ok(answer.try_into()?) },
+                forward_reply::Result::Error(error) => Self::Reply { op, result: Err(error.try_into()?) },
+            },
+        })
+    }
+}
+
+fn decode_put(op: OpId, put: proto::ForwardedPut) -> Result<ForwardMessage> {
+    let proto::ForwardedPut {
+        request_high,
+        request_low,
+        key,
+        context,
+        value,
+        n,
+        w,
+        pw,
+        strict,
+        time_left_ns,
+        expiry,
+        is_offer,
+    } = put;
+    let request = RequestId(from_halves(request_high, request_low));
+    let (key, context) = (required("request.key", key)?, required("request.context", context)?);
+    let value = choice("request.value", value)?.try_into()?;
+    let needs = Needs {
+        n: narrow("request.n", n)?,
+        total: narrow("request.w", w)?,
+        homes: narrow("request.pw", pw)?,
+        sloppy: !strict,
+    };
+    let (time_left, expiry) = (Duration::from_nanos(time_left_ns), decode_expiry(expiry));
+    Ok(if is_offer {
+        ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry }
+    } else {
+        ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
+    })
+}
+
+impl From<&WriteContent> for forwarded_put::Value {
+    fn from(content: &WriteContent) -> Self {
+        match content {
+            WriteContent::Value(Value::Data(data)) => Self::Data(data.clone()),
+            WriteContent::Value(Value::Tombstone) => Self::Tombstone(()),
+            WriteContent::Value(Value::DataType(value)) => Self::DataType(value.as_ref().into()),
+            WriteContent::Changed(mutation) => Self::Changed(mutation.as_ref().into()),
+        }
+    }
+}
+
+impl TryFrom<forwarded_put::Value> for WriteContent {
+    type Error = DecodeError;
+    fn try_from(value: forwarded_put::Value) -> Result<Self> {
+        Ok(match value {
+            forwarded_put::Value::Data(data) => Self::Value(Value::Data(data)),
+            forwarded_put::Value::Tombstone(()) => Self::Value(Value::Tombstone),
+            forwarded_put::Value::DataType(value) => {
+                Self::Value(Value::DataType(Arc::new(value.try_into()?)))
+            }
+            forwarded_put::Value::Changed(mutation) => Self::Changed(Arc::new(mutation.try_into()?)),
+        })
+    }
+}
+
+impl From<&Answer> for proto::Answer {
+    fn from(Answer { siblings, dot, seen, by }: &Answer) -> Self {
+        Self {
+            siblings: Some(siblings.into()),
+            dot: dot.as_ref().map(Into::into),
+            seen: seen.as_ref().map(Into::into),
+            by: encode_nodes(by),
+        }
+    }
+}
+
+impl TryFrom<proto::Answer> for Answer {
+    type Error = DecodeError;
+    fn try_from(proto::Answer { siblings, dot, seen, by }: proto::Answer) -> Result<Self> {
+        let siblings = required("answer.siblings", siblings)?;
+        Ok(Self { siblings, dot: optional(dot)?, seen: optional(seen)?, by: decode_nodes(by)? })
+    }
+}
+
+const QUORUMS: &Codes<QuorumKind, proto::QuorumKind> = &[
+    (QuorumKind::R, proto::QuorumKind::R),
+    (QuorumKind::Pr, proto::QuorumKind::Pr),
+    (QuorumKind::W, proto::QuorumKind::W),
+    (QuorumKind::Pw, proto::QuorumKind::Pw),
+];
+
+const CONDITIONS: &Codes<UnmetCondition, proto::UnmetCondition> = &[
+    (UnmetCondition::Found, proto::UnmetCondition::Found),
+    (UnmetCondition::NotFound, proto::UnmetCondition::NotFound),
+    (UnmetCondition::Modified, proto::UnmetCondition::Modified),
+];
+
+impl From<&ClientError> for proto::ClientError {
+    fn from(error: &ClientError) -> Self {
+        let unmet = |quorum, needed: u8, got: u8| {
+            let quorum = to_code(QUORUMS, quorum);
+            Kind::QuorumUnmet(proto::UnmetQuorum { quorum, needed: needed.into(), got: got.into() })
+        };
+        let mut siblings_too_large = None;
+        let kind = match *error {
+            ClientError::Invalid(InvalidRequest::Quorum { asked, n }) => {
+                Kind::InvalidQuorum(proto::InvalidCount { asked: asked.into(), n: n.into() })
+            }
+            ClientError::Invalid(InvalidRequest::Replicas { asked, n }) => {
+                Kind::InvalidReplicas(proto::InvalidCount { asked: asked.into(), n: n.into() })
+            }
+            ClientError::Invalid(InvalidRequest::OneValue) => Kind::OneValue(()),
+            ClientError::Overloaded { limit } => Kind::Overloaded(limit),
+            ClientError::Timeout { needed, got } => {
+                Kind::Timeout(proto::Tally { needed: needed.into(), got: got.into() })
+            }
+            ClientError::QuorumUnmet { quorum, needed, got } => unmet(quorum, needed, got),
+            ClientError::Unfit(condition) => Kind::Unfit(to_code(CONDITIONS, condition)),
+            ClientError::StorageFailed => Kind::StorageFailed(()),
+            ClientError::NotAMember => Kind::NotAMember(()),
+            ClientError::NoType => Kind::NoType(()),
+            ClientError::Refused(ref refusal) => Kind::Refused(refusal.into()),
+            ClientError::SiblingsTooLarge { ref key, bytes, limit } => {
+                siblings_too_large = Some(proto::SiblingsOverflow { key: Some(key.into()), bytes, limit });
+                // Older releases do not know this error. They get an error that has the same effect: they do not try
+                // another coordinator, and tell the client that no replica has stored the write.
+                unmet(QuorumKind::W, 1, 0)
+            }
+        };
+        Self { kind: Some(kind), siblings_too_large }
+    }
+}
+
+impl TryFrom<proto::ClientError> for ClientError {
+    type Error = DecodeError;
+    fn try_from(proto::ClientError { kind, siblings_too_large }: proto::ClientError) -> Result<Self> {
+        if let Some(proto::SiblingsOverflow { key, bytes, limit }) = siblings_too_large {
+            return Ok(Self::SiblingsTooLarge {
+                key: required("siblings_too_large.key", key)?,
+                bytes,
+                limit,
+            });
+        }
+        Ok(match choice("client_error.kind", kind)? {
+            Kind::InvalidQuorum(proto::InvalidCount { asked, n }) => {
+                Self::Invalid(InvalidRequest::Quorum { asked: narrow("asked", asked)?, n: narrow("n", n)? })
+            }
+            Kind::InvalidReplicas(proto::InvalidCount { asked, n }) => {
+                Self::Invalid(InvalidRequest::Replicas { asked: narrow("asked", asked)?, n: narrow("n", n)? })
+            }
+            Kind::OneValue(()) => Self::Invalid(InvalidRequest::OneValue),
+            Kind::Overloaded(limit) => Self::Overloaded { limit },
+            Kind::Timeout(proto::Tally { needed, got }) => {
+                Self::Timeout { needed: narrow("needed", needed)?, got: narrow("got", got)? }
+            }
+            Kind::QuorumUnmet(proto::UnmetQuorum { needed, got, quorum }) => Self::QuorumUnmet {
+                needed: narrow("needed", needed)?,
+                got: narrow("got", got)?,
+                quorum: from_code("quorum", QUORUMS, quorum)?,
+            },
+            Kind::Unfit(code) => Self::Unfit(from_code("condition", CONDITIONS, code)?),
+            Kind::StorageFailed(()) => Self::StorageFailed,
+            Kind::NotAMember(()) => Self::NotAMember,
+            Kind::NoType(()) => Self::NoType,
+            Kind::Refused(refusal) => Self::Refused(refusal.try_into()?),
+        })
     }
 }

@@ -1,177 +1,209 @@
+mod admin;
 mod storage;
 
-use cartwheel_core::bucket::{Bucket, Props};
+use std::sync::Arc;
+use std::time::Duration;
+
 use cartwheel_core::datatype::Mutation;
-use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{MetadataValue, Plan, Register};
-use cartwheel_core::ring::{Phase, Ring, RingEpoch};
-use cartwheel_core::{
-    AdminOp, AdminRequest, ClientOp, ClientRequest, Condition, Input, ReadOptions, WriteOptions,
-};
+use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::version::Value;
+use cartwheel_core::{ClientOp, ClientRequest, Condition, Input, ReadOptions, WriteOptions};
 
-use super::cluster::{decode_staged, encode_entry, encode_staged, props};
-use super::{Wire, out_of_range, unknown};
+use super::common::{decode_quorum, encode_quorum, optional_quorum};
+use super::{Result, choice, from_halves, narrow_optional, optional, required, to_halves, to_nanos};
 use crate::error::DecodeError;
-use crate::schema::NoData;
-use crate::schema::cluster::{Entry, StagedChange, WrittenProps};
-use crate::schema::input::{self as schema, ConditionKind, InputKind, Peer};
+use crate::proto::client_request::Op;
+use crate::proto::input::Kind;
+use crate::proto::{self, condition, put};
 
-convert! {
-    required Input = schema::Input {
-        [kind: "input.kind"] {kind} = {schema::Input { kind }}
-    }
-}
-
-convert! {
-    required_choice Input = InputKind {
-        [request] {Input::Client(request)} = {InputKind::Client(request)}
-        [from, message: "peer.message"] {Input::Peer { from, message }}
-            = {InputKind::Peer(Peer { from, message })}
-        [completion] {Input::Storage(completion)} = {InputKind::Storage(completion)}
-        [] {Input::Timeout} = {InputKind::Timeout(NoData {})}
-        [request] {Input::Admin(request)} = {InputKind::Admin(request)}
-        [request] {Input::Coverage(request)} = {InputKind::Coverage(request)}
-    }
-}
-
-convert! {
-    required ClientRequest = schema::ClientRequest {
-        [call, request, key: "client_request.key", op: "client_request.op", timeout]
-            {ClientRequest { call, request, key, op, timeout }}
-            = {schema::ClientRequest { call, request, key, timeout_ns: timeout, op }}
-    }
-}
-
-convert! {
-    required_choice ClientOp = schema::ClientOp {
-        [options] {ClientOp::Get(options)} = {schema::ClientOp::Get(options)}
-        [] {ClientOp::Put { context, value, options }} = {schema::ClientOp::Put(put)}
-            encode {
-                let (context, value) = (context.to_wire(), value.to_wire());
-                let put = schema::Put { context, value, ..options.into() };
+impl From<&Input> for proto::Input {
+    fn from(input: &Input) -> Self {
+        let kind = match input {
+            Input::Client(request) => Kind::Client(request.into()),
+            Input::Admin(request) => Kind::Admin(request.into()),
+            Input::Coverage(request) => Kind::Listing(request.into()),
+            Input::Peer { from, message } => {
+                Kind::Peer(proto::Peer { from: from.0, message: Some(message.into()) })
             }
-            decode {
-                let mut put = put;
-                let context = Wire::from_wire(put.context.take(), "put.context")?;
-                let value = Wire::from_wire(put.value.take(), "put.value")?;
-                let options = WriteOptions::try_from(put)?;
+            Input::Storage(completion) => Kind::Storage(completion.into()),
+            Input::Timeout => Kind::Timeout(()),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::Input> for Input {
+    type Error = DecodeError;
+    fn try_from(proto::Input { kind }: proto::Input) -> Result<Self> {
+        Ok(match choice("input.kind", kind)? {
+            Kind::Client(request) => Self::Client(request.try_into()?),
+            Kind::Admin(request) => Self::Admin(request.try_into()?),
+            Kind::Listing(request) => Self::Coverage(request.try_into()?),
+            Kind::Peer(proto::Peer { from, message }) => {
+                Self::Peer { from: NodeId(from), message: required("peer.message", message)? }
             }
-        [options: "update.options"] {ClientOp::Update { op, context, options }}
-            = {schema::ClientOp::Update(schema::Update { mutation, options })}
-            encode { let mutation = Mutation { op: op.clone(), context: context.clone() }.to_wire(); }
-            decode { let Mutation { op, context } = Wire::from_wire(mutation, "update.mutation")?; }
-        [siblings: "merge.siblings", options: "merge.options"] {ClientOp::Merge { siblings, options }}
-            = {schema::ClientOp::Merge(schema::Merge { siblings, options })}
+            Kind::Storage(completion) => Self::Storage(completion.try_into()?),
+            Kind::Timeout(()) => Self::Timeout,
+        })
     }
 }
 
-convert! {
-    required ReadOptions = schema::ReadOptions {
-        [r: "get.r", pr: "get.pr", node_confirms: "get.node_confirms", notfound_ok, basic_quorum, n: "get.n"]
-            {ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, sloppy, n }}
-            = {schema::ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, strict, n }}
-            encode { let strict = !sloppy; }
-            decode { let sloppy = !strict; }
+impl From<&ClientRequest> for proto::ClientRequest {
+    fn from(ClientRequest { call, request, key, op, timeout }: &ClientRequest) -> Self {
+        let (request_high, request_low) = to_halves(request.0);
+        let (key, op) = (Some(key.into()), Some(op.into()));
+        Self { call: call.0, request_high, request_low, key, op, timeout_ns: timeout.map(to_nanos) }
     }
 }
 
-convert! {
-    required WriteOptions = schema::Put {
-        [w: "put.w", pw: "put.pw", dw: "put.dw", node_confirms: "put.node_confirms", n: "put.n", condition, ttl]
-            {WriteOptions { w, pw, dw, node_confirms, sloppy, n, condition, ttl }}
-            = {schema::Put { context, w, pw, dw, node_confirms, strict, n, value, condition, ttl }}
-            encode { let (context, value, strict) = (None, None, !sloppy); }
-            decode {
-                _ = (context, value);
-                let sloppy = !strict;
-            }
+impl TryFrom<proto::ClientRequest> for ClientRequest {
+    type Error = DecodeError;
+    fn try_from(request: proto::ClientRequest) -> Result<Self> {
+        let proto::ClientRequest { call, request_high, request_low, key, op, timeout_ns } = request;
+        Ok(Self {
+            call: CallId(call),
+            request: RequestId(from_halves(request_high, request_low)),
+            key: required("client_request.key", key)?,
+            op: choice("client_request.op", op)?.try_into()?,
+            timeout: timeout_ns.map(Duration::from_nanos),
+        })
     }
 }
 
-convert! {
-    required Condition = schema::Condition {
-        [] {Condition::NoneMatch} = {schema::Condition { kind: Some(ConditionKind::NoneMatch(NoData {})) }}
-        [seen] {Condition::NotModified(seen)}
-            = {schema::Condition { kind: Some(ConditionKind::NotModified(seen)) }}
-        unknown { schema::Condition { kind: None } => unknown("condition.kind") }
-    }
-}
-
-same_fields! { AdminRequest = schema::AdminRequest [call, op: "admin_request.op"] }
-
-convert! {
-    required_choice AdminOp = schema::AdminOp {
-        [node, change: "staged.change"] {AdminOp::Stage { node, change }}
-            = {schema::AdminOp::Stage(StagedChange { node, change })}
-        [] {AdminOp::Clear} = {schema::AdminOp::Clear(NoData {})}
-        [n: "admin.n"] {AdminOp::StageN { n }} = {schema::AdminOp::StageN(n)}
-        [] {AdminOp::Cancel { dead }} = {schema::AdminOp::Cancel(schema::Cancel { dead })}
-            encode { let dead = dead.iter().map(|node| schema::DeadNode { node: node.0 }).collect(); }
-            decode { let dead = dead.into_iter().map(|it| NodeId(it.node)).collect(); }
-        [] {AdminOp::Plan} = {schema::AdminOp::Plan(NoData {})}
-        [] {AdminOp::Commit { shown }} = {schema::AdminOp::Commit(schema::Commit { shown })}
-            encode { let shown = shown.as_ref().map(encode_plan); }
-            decode { let shown = shown.map(decode_plan).transpose()?; }
-        [] {AdminOp::SetProps { bucket, props }} = {schema::AdminOp::SetProps(written)}
-            encode { let written = props::encode_props((bucket, &to_register(props.clone()))); }
-            decode { let (bucket, Register { value: props, .. }) = props::decode_unchecked(written)?; }
-        [bucket_type, name] {AdminOp::ResetProps { bucket: Bucket { bucket_type, name } }}
-            = {schema::AdminOp::ResetProps(schema::Bucket { bucket_type, name })}
-        [] {AdminOp::CreateType { name, props }} = {schema::AdminOp::CreateType(written)}
-            encode { let written = encode_type(name, props); }
-            decode { let (name, props) = decode_type(written)?; }
-        [name] {AdminOp::ActivateType { name }} = {schema::AdminOp::ActivateType(name)}
-        [] {AdminOp::SetTypeProps { name, props }} = {schema::AdminOp::SetTypeProps(written)}
-            encode { let written = encode_type(name, props); }
-            decode { let (name, props) = decode_type(written)?; }
-        [] {AdminOp::SetMetadata { changes }} = {schema::AdminOp::SetMetadata(schema::Entries { changes })}
-            encode {
-                let entry = |(name, value): &(Vec<u8>, Option<MetadataValue>)| {
-                    encode_entry((name, &to_register(value.clone())))
+impl From<&ClientOp> for Op {
+    fn from(op: &ClientOp) -> Self {
+        match op {
+            ClientOp::Get(options) => Self::Get(options.into()),
+            ClientOp::Put { context, value, options } => {
+                let value = match value {
+                    Value::Data(data) => put::Value::Data(data.clone()),
+                    Value::Tombstone => put::Value::Tombstone(()),
+                    Value::DataType(value) => put::Value::DataType(value.as_ref().into()),
                 };
-                let changes = changes.iter().map(entry).collect();
+                Self::Put(proto::Put { context: Some(context.into()), value: Some(value), ..options.into() })
             }
-            decode {
-                // A name may be too long: the core checks it.
-                let change = |entry: Entry| (entry.name.into(), entry.value.map(|value| MetadataValue(value.into())));
-                let changes = changes.into_iter().map(change).collect();
+            ClientOp::Update { op, context, options } => {
+                let mutation = &Mutation { op: op.clone(), context: context.clone() };
+                Self::Update(proto::Update { mutation: Some(mutation.into()), options: Some(options.into()) })
             }
+            ClientOp::Merge { siblings, options } => {
+                Self::Merge(proto::Merge { siblings: Some(siblings.into()), options: Some(options.into()) })
+            }
+        }
     }
 }
 
-/// Wraps the value of an operator's request in a register. The count and the node are zero, because no node has written the
-/// value yet.
-fn to_register<T>(value: T) -> Register<T> {
-    Register { count: 0, by: NodeId(0), value }
-}
-
-fn encode_type(name: &[u8], props: &Props) -> WrittenProps {
-    props::encode_props((&props::type_as_bucket(name), &to_register(props.clone())))
-}
-
-fn decode_type(written: WrittenProps) -> Result<(Vec<u8>, Props), DecodeError> {
-    let (bucket, register) = props::decode_unchecked(written)?;
-    Ok((bucket.name, register.value))
-}
-
-fn encode_plan(plan: &Plan) -> schema::Plan {
-    let changes = plan.changes.iter().map(encode_staged).collect();
-    schema::Plan {
-        changes,
-        before: plan.before.to_wire(),
-        after: plan.after.to_wire(),
-        ring: plan.ring.to_wire(),
+impl TryFrom<Op> for ClientOp {
+    type Error = DecodeError;
+    fn try_from(op: Op) -> Result<Self> {
+        Ok(match op {
+            Op::Get(options) => Self::Get(options.try_into()?),
+            Op::Put(mut put) => {
+                let context = required("put.context", put.context.take())?;
+                let value = match choice("put.value", put.value.take())? {
+                    put::Value::Data(data) => Value::Data(data),
+                    put::Value::Tombstone(()) => Value::Tombstone,
+                    put::Value::DataType(value) => Value::DataType(Arc::new(value.try_into()?)),
+                    put::Value::Changed(_) => {
+                        return Err(DecodeError::UnknownMessage { choice: "put.value" });
+                    }
+                };
+                Self::Put { context, value, options: put.try_into()? }
+            }
+            Op::Update(proto::Update { mutation, options }) => {
+                let options = required("update.options", options)?;
+                let Mutation { op, context } = required("update.mutation", mutation)?;
+                Self::Update { op, context, options }
+            }
+            Op::Merge(proto::Merge { siblings, options }) => Self::Merge {
+                siblings: required("merge.siblings", siblings)?,
+                options: required("merge.options", options)?,
+            },
+        })
     }
 }
 
-fn decode_plan(plan: schema::Plan) -> Result<Plan, DecodeError> {
-    let nodes = |nodes: Vec<u64>| nodes.into_iter().map(NodeId).collect::<Vec<_>>();
-    let (before, after) = (nodes(plan.before), nodes(plan.after));
-    let ring = match plan.ring {
-        Some(ring) => ring.try_into()?,
-        None => Ring::from_parts(RingEpoch(0), before.clone(), Some((Phase::Copying, after.clone())))
-            .map_err(|_| out_of_range("plan.before", before.len()))?,
-    };
-    let changes = plan.changes.into_iter().map(decode_staged).collect::<Result<_, _>>()?;
-    Ok(Plan { changes, before, after, ring })
+impl From<&ReadOptions> for proto::ReadOptions {
+    fn from(options: &ReadOptions) -> Self {
+        let ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, sloppy, n } = *options;
+        Self {
+            r: encode_quorum(r),
+            pr: pr.map(encode_quorum),
+            node_confirms: node_confirms.map(u32::from),
+            notfound_ok,
+            basic_quorum,
+            strict: !sloppy,
+            n: n.map(u32::from),
+        }
+    }
+}
+
+impl TryFrom<proto::ReadOptions> for ReadOptions {
+    type Error = DecodeError;
+    fn try_from(options: proto::ReadOptions) -> Result<Self> {
+        let proto::ReadOptions { r, pr, node_confirms, notfound_ok, basic_quorum, strict, n } = options;
+        Ok(Self {
+            r: decode_quorum("get.r", r)?,
+            pr: optional_quorum("get.pr", pr)?,
+            node_confirms: narrow_optional("get.node_confirms", node_confirms)?,
+            notfound_ok,
+            basic_quorum,
+            sloppy: !strict,
+            n: narrow_optional("get.n", n)?,
+        })
+    }
+}
+
+impl From<&WriteOptions> for proto::Put {
+    fn from(WriteOptions { w, pw, dw, node_confirms, sloppy, n, condition, ttl }: &WriteOptions) -> Self {
+        Self {
+            context: None,
+            value: None,
+            w: encode_quorum(*w),
+            pw: pw.map(encode_quorum),
+            dw: dw.map(encode_quorum),
+            node_confirms: node_confirms.map(u32::from),
+            n: n.map(u32::from),
+            strict: !sloppy,
+            condition: condition.as_ref().map(Into::into),
+            ttl: *ttl,
+        }
+    }
+}
+
+impl TryFrom<proto::Put> for WriteOptions {
+    type Error = DecodeError;
+    fn try_from(put: proto::Put) -> Result<Self> {
+        let proto::Put { context: _, value: _, w, pw, dw, node_confirms, n, strict, condition, ttl } = put;
+        Ok(Self {
+            w: decode_quorum("put.w", w)?,
+            pw: optional_quorum("put.pw", pw)?,
+            dw: optional_quorum("put.dw", dw)?,
+            node_confirms: narrow_optional("put.node_confirms", node_confirms)?,
+            n: narrow_optional("put.n", n)?,
+            sloppy: !strict,
+            condition: optional(condition)?,
+            ttl,
+        })
+    }
+}
+
+impl From<&Condition> for proto::Condition {
+    fn from(condition: &Condition) -> Self {
+        let kind = match condition {
+            Condition::NoneMatch => condition::Kind::NoneMatch(()),
+            Condition::NotModified(seen) => condition::Kind::NotModified(seen.into()),
+        };
+        Self { kind: Some(kind) }
+    }
+}
+
+impl TryFrom<proto::Condition> for Condition {
+    type Error = DecodeError;
+    fn try_from(proto::Condition { kind }: proto::Condition) -> Result<Self> {
+        Ok(match choice("condition.kind", kind)? {
+            condition::Kind::NoneMatch(()) => Self::NoneMatch,
+            condition::Kind::NotModified(seen) => Self::NotModified(seen.try_into()?),
+        })
+    }
 }

@@ -1,207 +1,375 @@
-//! Converts the messages between nodes, except for those in [`forward`](super::forward) and [`coverage`](super::coverage).
-
 use std::sync::Arc;
 
-use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, TreeHash, TreeNode};
-use cartwheel_core::membership::{BootConflict, BootId, StoreMark};
+use cartwheel_core::Key;
+use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf, TreeHash, TreeNode};
+use cartwheel_core::id::{NodeId, OpId, StoreId};
+use cartwheel_core::membership::{BootConflict, BootId, ClusterDigest, StoreMark};
 use cartwheel_core::message::{
     AntiEntropyMessage, LivenessMessage, MembershipMessage, Message, ReapMessage, ReplicaError,
     ReplicaMessage,
 };
+use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::StorageError;
-use cartwheel_core::version::{Digest, Siblings};
+use cartwheel_core::version::Digest;
 use prost::Message as _;
 
-use super::{Wire, from_code, from_halves, out_of_range, to_code, to_halves, unknown};
+use super::{
+    Result, checked_items, choice, decode_all, decode_list, encode_all, from_halves, narrow, out_of_range,
+    present, required, to_halves, unknown_code,
+};
 use crate::cluster::decode_cluster;
 use crate::error::{DecodeError, check_limit};
 use crate::limits::{KEYS_PER_STEP_MAX, SWIM_BYTES_MAX};
-use crate::schema::cluster::Cluster;
-use crate::schema::message::{
-    self as schema, AntiEntropy, AntiEntropyBody as Body, ClusterDigest, Comparison, Conversation, Envelope,
-    HashedNode, Keys, Liveness, LivenessBody, Membership, MembershipBody, NamedKey, Read, ReadReply,
-    ReadResult, Reap, ReapBody, Replica, ReplicaBody, State, Write, WriteReply, WriteResult,
-};
-use crate::schema::{Halves12, NoData};
+use crate::proto::envelope::Conversation;
+use crate::proto::{self, read_reply, write_reply};
 
-convert! {
-    required Message = Envelope {
-        [conversation: "envelope.conversation"] {conversation} = {Envelope { conversation }}
+impl From<&Message> for proto::Envelope {
+    fn from(message: &Message) -> Self {
+        let conversation = match message {
+            Message::Replica(message) => Conversation::Replica(message.into()),
+            Message::Forward(message) => Conversation::Forward(message.into()),
+            Message::Liveness(message) => Conversation::Liveness(message.into()),
+            Message::AntiEntropy(message) => Conversation::AntiEntropy(message.into()),
+            Message::Membership(message) => Conversation::Membership(message.into()),
+            Message::Reap(message) => Conversation::Reap(message.into()),
+            Message::Coverage(message) => Conversation::Listing(message.into()),
+            Message::Swim(payload) => Conversation::Swim(payload.clone()),
+        };
+        Self { conversation: Some(conversation) }
     }
 }
 
-convert! {
-    required_choice Message = Conversation {
-        [message] {Message::Replica(message)} = {Conversation::Replica(message)}
-        [message] {Message::Forward(message)} = {Conversation::Forward(message)}
-        [message] {Message::Liveness(message)} = {Conversation::Liveness(message)}
-        [message] {Message::AntiEntropy(message)} = {Conversation::AntiEntropy(message)}
-        [message] {Message::Membership(message)} = {Conversation::Membership(message)}
-        [message] {Message::Reap(message)} = {Conversation::Reap(message)}
-        [message] {Message::Coverage(message)} = {Conversation::Coverage(message)}
-        [] {Message::Swim(payload)} = {Conversation::Swim(payload)}
-            encode { let payload = payload.clone(); }
-            decode { check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?; }
-    }
-}
-
-convert! {
-    required ReplicaMessage = Replica {
-        [op, key] {ReplicaMessage::Read { op, key }}
-            = {Replica { op, body: Some(ReplicaBody::Read(Read { key, digest_reply_bytes_min: None })) }}
-        [op, key, digest_reply_bytes_min] {ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min }}
-            = {Replica { op, body: Some(ReplicaBody::Read(Read {
-                key,
-                digest_reply_bytes_min: Some(digest_reply_bytes_min),
-            })) }}
-        [op] {ReplicaMessage::DigestReply { op, digest: Digest(digest) }}
-            = {Replica { op, body: Some(ReplicaBody::DigestReply(Halves12 { high, low })) }}
-            encode { let (high, low) = to_halves(*digest); }
-            decode { let digest = from_halves(high, low); }
-        [op, result: "read_reply.result"] {ReplicaMessage::ReadReply { op, result }}
-            = {Replica { op, body: Some(ReplicaBody::ReadReply(ReadReply { result })) }}
-        [op, key: "write.key", siblings: "write.siblings", owed, fence]
-            {ReplicaMessage::Write { op, key, siblings, owed, fence }}
-            = {Replica { op, body: Some(ReplicaBody::Write(Write { key, siblings, owed, fence })) }}
-        [op, key: "named_key.key", digest] {ReplicaMessage::Confirm { op, key, digest }}
-            = {Replica { op, body: Some(ReplicaBody::Confirm(NamedKey { key, digest })) }}
-        [op] {ReplicaMessage::Held { op, mark }}
-            = {Replica { op, body: Some(ReplicaBody::WriteReply(WriteReply {
-                result: Some(WriteResult::Held(mark)),
-            })) }}
-            encode { let mark = schema::StoreMark::from(mark); }
-            decode {
-                if mark.boot == 0 {
-                    return Ok(ReplicaMessage::WriteReply { op, result: Ok(()) });
-                }
-                let mark = StoreMark::try_from(mark)?;
+impl TryFrom<proto::Envelope> for Message {
+    type Error = DecodeError;
+    fn try_from(proto::Envelope { conversation }: proto::Envelope) -> Result<Self> {
+        Ok(match choice("envelope.conversation", conversation)? {
+            Conversation::Replica(message) => Self::Replica(message.try_into()?),
+            Conversation::Forward(message) => Self::Forward(message.try_into()?),
+            Conversation::Liveness(message) => Self::Liveness(message.try_into()?),
+            Conversation::AntiEntropy(message) => Self::AntiEntropy(message.try_into()?),
+            Conversation::Membership(message) => Self::Membership(message.try_into()?),
+            Conversation::Reap(message) => Self::Reap(message.try_into()?),
+            Conversation::Listing(message) => Self::Coverage(message.try_into()?),
+            Conversation::Swim(payload) => {
+                check_limit("bytes of a failure-detection message", payload.len(), SWIM_BYTES_MAX)?;
+                Self::Swim(payload)
             }
-        [op, result: "write_reply.result"] {ReplicaMessage::WriteReply { op, result }}
-            = {Replica { op, body: Some(ReplicaBody::WriteReply(WriteReply { result })) }}
-        unknown { Replica { body: None, .. } => unknown("replica.body") }
+        })
     }
 }
 
-convert! {
-    required_choice Result<Siblings, ReplicaError> = ReadResult {
-        [siblings] {Ok(siblings)} = {ReadResult::Siblings(siblings)}
-        [error] {Err(error)} = {ReadResult::Error(error)}
+impl From<&ReplicaMessage> for proto::Replica {
+    fn from(message: &ReplicaMessage) -> Self {
+        use proto::replica::Body;
+        let read = |key: &Key, digest_reply_bytes_min| {
+            let proto::Key { bucket_type, bucket, key } = key.into();
+            Body::Read(proto::Read { bucket_type, bucket, key, digest_reply_bytes_min })
+        };
+        let write_reply = |result| Body::WriteReply(proto::WriteReply { result: Some(result) });
+        let (op, body) = match message {
+            ReplicaMessage::Read { op, key } => (op, read(key, None)),
+            ReplicaMessage::ReadDigest { op, key, digest_reply_bytes_min } => {
+                (op, read(key, Some(*digest_reply_bytes_min)))
+            }
+            ReplicaMessage::ReadReply { op, result } => {
+                let result = match result {
+                    Ok(siblings) => read_reply::Result::Siblings(siblings.into()),
+                    Err(error) => read_reply::Result::Error(encode_error(*error)),
+                };
+                (op, Body::ReadReply(proto::ReadReply { result: Some(result) }))
+            }
+            ReplicaMessage::DigestReply { op, digest } => {
+                let (high, low) = to_halves(digest.0);
+                (op, Body::DigestReply(proto::Digest { high, low }))
+            }
+            ReplicaMessage::Write { op, key, siblings, owed: hint, fence } => {
+                let (key, siblings) = (Some(key.into()), Some(siblings.into()));
+                (
+                    op,
+                    Body::Write(proto::Write { key, siblings, hint: hint.map(|home| home.0), fence: *fence }),
+                )
+            }
+            ReplicaMessage::Confirm { op, key, digest } => {
+                (op, Body::Confirm(encode_named_key(key, *digest)))
+            }
+            ReplicaMessage::Held { op, mark } => (op, write_reply(write_reply::Result::Held(mark.into()))),
+            ReplicaMessage::WriteReply { op, result } => {
+                let result = match *result {
+                    Ok(()) => write_reply::Result::Held(proto::StoreMark::default()),
+                    Err(ReplicaError::Fenced(fence)) => write_reply::Result::Fenced(fence),
+                    Err(error) => write_reply::Result::Error(encode_error(error)),
+                };
+                (op, write_reply(result))
+            }
+        };
+        Self { op: op.0, body: Some(body) }
     }
 }
 
-convert! {
-    required_choice Result<(), ReplicaError> = WriteResult {
-        [] {Ok(())} = {WriteResult::Held(mark)}
-            encode { let mark = schema::StoreMark::default(); }
-            decode { _ = mark; }
-        [fence] {Err(ReplicaError::Fenced(fence))} = {WriteResult::Fenced(fence)}
-        [error] {Err(error)} = {WriteResult::Error(error)}
+impl TryFrom<proto::Replica> for ReplicaMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Replica { op, body }: proto::Replica) -> Result<Self> {
+        use proto::replica::Body;
+        let op = OpId(op);
+        Ok(match choice("replica.body", body)? {
+            Body::Read(proto::Read { bucket_type, bucket, key, digest_reply_bytes_min }) => {
+                let key = proto::Key { bucket_type, bucket, key }.try_into()?;
+                match digest_reply_bytes_min {
+                    None => Self::Read { op, key },
+                    Some(digest_reply_bytes_min) => Self::ReadDigest { op, key, digest_reply_bytes_min },
+                }
+            }
+            Body::ReadReply(proto::ReadReply { result }) => {
+                let result = match choice("read_reply.result", result)? {
+                    read_reply::Result::Siblings(siblings) => Ok(siblings.try_into()?),
+                    read_reply::Result::Error(code) => Err(decode_error(code)?),
+                };
+                Self::ReadReply { op, result }
+            }
+            Body::DigestReply(proto::Digest { high, low }) => {
+                Self::DigestReply { op, digest: Digest(from_halves(high, low)) }
+            }
+            Body::Write(proto::Write { key, siblings, hint, fence }) => Self::Write {
+                op,
+                key: required("write.key", key)?,
+                siblings: required("write.siblings", siblings)?,
+                owed: hint.map(NodeId),
+                fence,
+            },
+            Body::Confirm(named) => {
+                let (key, digest) = named.try_into()?;
+                Self::Confirm { op, key, digest }
+            }
+            Body::WriteReply(proto::WriteReply { result }) => match choice("write_reply.result", result)? {
+                write_reply::Result::Held(mark) if mark.boot == 0 => Self::WriteReply { op, result: Ok(()) },
+                write_reply::Result::Held(mark) => Self::Held { op, mark: mark.into() },
+                write_reply::Result::Fenced(fence) => {
+                    Self::WriteReply { op, result: Err(ReplicaError::Fenced(fence)) }
+                }
+                write_reply::Result::Error(code) => Self::WriteReply { op, result: Err(decode_error(code)?) },
+            },
+        })
     }
 }
 
-/// The codes are the positions in this list, counted from 1. The order must never change.
-const ERRORS: [ReplicaError; 5] = [
-    ReplicaError::Overloaded,
-    ReplicaError::Storage(StorageError::Failed),
-    ReplicaError::Storage(StorageError::Corrupt),
-    ReplicaError::Recovering,
-    ReplicaError::Differs,
-];
+fn encode_error(error: ReplicaError) -> i32 {
+    i32::from(match error {
+        // Only writes are fenced, and their replies have a field for it.
+        ReplicaError::Overloaded | ReplicaError::Fenced(_) => proto::ReplicaError::Overloaded,
+        ReplicaError::Storage(StorageError::Failed) => proto::ReplicaError::StorageFailed,
+        ReplicaError::Storage(StorageError::Corrupt) => proto::ReplicaError::Corrupt,
+        ReplicaError::Recovering => proto::ReplicaError::Recovering,
+        ReplicaError::Differs => proto::ReplicaError::Differs,
+    })
+}
 
-impl Wire<u32> for ReplicaError {
-    /// [`Self::Fenced`] has no code: it occurs only in replies to writes, which have their own field for it.
-    fn to_wire(&self) -> u32 {
-        to_code(&ERRORS, if matches!(self, Self::Fenced(_)) { Self::Overloaded } else { *self })
-    }
-    fn from_wire(code: u32, _: &'static str) -> Result<Self, DecodeError> {
-        from_code("replica error", &ERRORS, code)
+fn decode_error(code: i32) -> Result<ReplicaError> {
+    Ok(match proto::ReplicaError::try_from(code).unwrap_or_default() {
+        proto::ReplicaError::Unspecified => return Err(unknown_code("replica error", code)),
+        proto::ReplicaError::StorageFailed => ReplicaError::Storage(StorageError::Failed),
+        proto::ReplicaError::Corrupt => ReplicaError::Storage(StorageError::Corrupt),
+        proto::ReplicaError::Overloaded => ReplicaError::Overloaded,
+        proto::ReplicaError::Recovering => ReplicaError::Recovering,
+        proto::ReplicaError::Differs => ReplicaError::Differs,
+    })
+}
+
+fn encode_named_key(key: &Key, digest: Digest) -> proto::NamedKey {
+    let (digest_high, digest_low) = to_halves(digest.0);
+    proto::NamedKey { key: Some(key.into()), digest_high, digest_low }
+}
+
+impl From<&(Key, Digest)> for proto::NamedKey {
+    fn from((key, digest): &(Key, Digest)) -> Self {
+        encode_named_key(key, *digest)
     }
 }
 
-convert! {
-    required LivenessMessage = Liveness {
-        [] {LivenessMessage::Ping} = {Liveness { body: Some(LivenessBody::Ping(NoData {})) }}
-        [] {LivenessMessage::Pong} = {Liveness { body: Some(LivenessBody::Pong(NoData {})) }}
-        unknown { Liveness { body: None } => unknown("liveness.body") }
+impl TryFrom<proto::NamedKey> for (Key, Digest) {
+    type Error = DecodeError;
+    fn try_from(proto::NamedKey { key, digest_high, digest_low }: proto::NamedKey) -> Result<Self> {
+        Ok((required("named_key.key", key)?, Digest(from_halves(digest_high, digest_low))))
     }
 }
 
-convert! {
-    required AntiEntropyMessage = AntiEntropy {
-        [op, partition, nodes: "nodes of a comparison"] {AntiEntropyMessage::Compare { op, partition, nodes }}
-            = {AntiEntropy { op, body: Some(Body::Compare(Comparison { partition, nodes: Some(nodes) })) }}
-        [op, nodes: "nodes that differ"] {AntiEntropyMessage::Differ { op, nodes }}
-            = {AntiEntropy { op, body: Some(Body::Differ(nodes)) }}
-        [op, partition, leaves: "leaf", keys: "keys of an exchange"]
-            {AntiEntropyMessage::Keys { op, partition, leaves, keys }}
-            = {AntiEntropy { op, body: Some(Body::Keys(Keys { partition, leaves, keys: Some(keys) })) }}
-            decode { check_limit("leaves of an exchange", Vec::len(&leaves), LEAVES_PER_STEP)?; }
-        [op, keys: "keys that differ"] {AntiEntropyMessage::KeysDiffer { op, keys }}
-            = {AntiEntropy { op, body: Some(Body::KeysDiffer(keys)) }}
-        unknown {
-            AntiEntropy { body: Some(Body::Compare(_)), .. }
-                => DecodeError::Missing { field: "compare.nodes" },
-            AntiEntropy { body: Some(Body::Keys(_)), .. } => DecodeError::Missing { field: "keys.keys" },
-            AntiEntropy { body: None, .. } => unknown("anti_entropy.body"),
-        }
+impl From<&LivenessMessage> for proto::Liveness {
+    fn from(message: &LivenessMessage) -> Self {
+        let body = match message {
+            LivenessMessage::Ping => proto::liveness::Body::Ping(()),
+            LivenessMessage::Pong => proto::liveness::Body::Pong(()),
+        };
+        Self { body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::Liveness> for LivenessMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Liveness { body }: proto::Liveness) -> Result<Self> {
+        Ok(match choice("liveness.body", body)? {
+            proto::liveness::Body::Ping(()) => Self::Ping,
+            proto::liveness::Body::Pong(()) => Self::Pong,
+        })
     }
 }
 
 const _: () = assert!(KEYS_PER_STEP_MAX >= LEAVES_PER_STEP, "a step lists at least a key for each leaf");
 
-convert! {
-    required (TreeNode, TreeHash) = HashedNode {
-        [node: "hashed_node.node", hash] {(node, hash)} = {HashedNode { node, hash }}
-    }
-}
-
-convert! {
-    required TreeNode = schema::TreeNode {
-        [] {node} = {schema::TreeNode { level, index }}
-            encode { let (level, index) = (node.level().into(), node.index().into()); }
-            decode {
-                let node = TreeNode::new(Wire::from_wire(level, "level")?, Wire::from_wire(index, "index")?);
-                let node = node.ok_or_else(|| out_of_range("index", index))?;
+impl From<&AntiEntropyMessage> for proto::AntiEntropy {
+    fn from(message: &AntiEntropyMessage) -> Self {
+        use proto::anti_entropy::Body;
+        let (op, body) = match message {
+            AntiEntropyMessage::Compare { op, partition, nodes } => {
+                let nodes = Some(encode_all(nodes));
+                (op, Body::Compare(proto::Comparison { partition: partition.0, nodes }))
             }
+            AntiEntropyMessage::Differ { op, nodes } => (op, Body::Differ(encode_all(nodes))),
+            AntiEntropyMessage::Keys { op, partition, leaves, keys } => {
+                let leaves = leaves.iter().map(|leaf| leaf.0.into()).collect();
+                let keys = Some(encode_all(keys));
+                (op, Body::Keys(proto::KeyComparison { partition: partition.0, leaves, keys }))
+            }
+            AntiEntropyMessage::KeysDiffer { op, keys } => (op, Body::KeysDiffer(encode_all(keys))),
+        };
+        Self { op: op.0, body: Some(body) }
     }
 }
 
-convert! {
-    required MembershipMessage = Membership {
-        [digest, ready] {MembershipMessage::Digest { digest, ready }}
-            = {Membership { body: Some(MembershipBody::Digest(ClusterDigest {
-                digest, ready, whole, mine: None, yours,
-            })) }}
-            encode { let (whole, yours) = (false, None); }
-            decode { _ = (whole, yours); }
-        [digest, ready, whole, mine, yours]
-            {MembershipMessage::Greeting { digest, ready, whole, mine, yours }}
-            = {Membership { body: Some(MembershipBody::Digest(ClusterDigest {
-                digest, ready, whole, mine: Some(mine), yours,
-            })) }}
-        [store, life, is_proven]
-            {MembershipMessage::Occupied(BootConflict { by: BootId { store, life }, is_proven })}
-            = {Membership { body: Some(MembershipBody::Occupied(schema::BootConflict { store, life, is_proven })) }}
-        [ready] {MembershipMessage::State { cluster, ready }}
-            = {Membership { body: Some(MembershipBody::State(State { cluster, ready })) }}
-            encode { let cluster = Cluster::from(&**cluster).encode_to_vec().into(); }
-            decode { let cluster = Arc::new(decode_cluster(&cluster)?); }
-        unknown { Membership { body: None } => unknown("membership.body") }
+impl TryFrom<proto::AntiEntropy> for AntiEntropyMessage {
+    type Error = DecodeError;
+    fn try_from(proto::AntiEntropy { op, body }: proto::AntiEntropy) -> Result<Self> {
+        use proto::anti_entropy::Body;
+        let op = OpId(op);
+        Ok(match choice("anti_entropy.body", body)? {
+            Body::Compare(proto::Comparison { partition, nodes }) => {
+                let nodes = checked_items("nodes of a comparison", present("compare.nodes", nodes)?)?;
+                Self::Compare { op, partition: Partition(partition), nodes: decode_all(nodes)? }
+            }
+            Body::Differ(nodes) => {
+                Self::Differ { op, nodes: decode_list("nodes that differ", nodes, TreeNode::try_from)? }
+            }
+            Body::Keys(proto::KeyComparison { partition, leaves, keys }) => {
+                let keys = checked_items("keys of an exchange", present("keys.keys", keys)?)?;
+                check_limit("leaves of an exchange", leaves.len(), LEAVES_PER_STEP)?;
+                let leaves =
+                    leaves.into_iter().map(|leaf| narrow("leaf", leaf).map(Leaf)).collect::<Result<_>>()?;
+                Self::Keys { op, partition: Partition(partition), leaves, keys: decode_all(keys)? }
+            }
+            Body::KeysDiffer(keys) => {
+                Self::KeysDiffer { op, keys: decode_list("keys that differ", keys, Key::try_from)? }
+            }
+        })
     }
 }
 
-same_fields! { StoreMark = schema::StoreMark [store, boot, commits] }
+impl From<&(TreeNode, TreeHash)> for proto::HashedNode {
+    fn from((node, hash): &(TreeNode, TreeHash)) -> Self {
+        let (hash_high, hash_low) = to_halves(hash.0);
+        Self { node: Some(node.into()), hash_high, hash_low }
+    }
+}
 
-convert! {
-    required ReapMessage = Reap {
-        [op, keys: "keys to reap", fence] {ReapMessage::Ask { op, keys, fence }}
-            = {Reap { op, fence, body: Some(ReapBody::Ask(keys)) }}
-        [op, keys: "keys to reap", fence] {ReapMessage::Agree { op, keys, fence }}
-            = {Reap { op, fence, body: Some(ReapBody::Agree(keys)) }}
-        [keys: "keys to reap"] {ReapMessage::Drop { keys }}
-            = {Reap { op, fence, body: Some(ReapBody::Drop(keys)) }}
-            encode { let (op, fence) = (0, 0); }
-            decode { _ = (op, fence); }
-        unknown { Reap { body: None, .. } => unknown("reap.body") }
+impl TryFrom<proto::HashedNode> for (TreeNode, TreeHash) {
+    type Error = DecodeError;
+    fn try_from(proto::HashedNode { node, hash_high, hash_low }: proto::HashedNode) -> Result<Self> {
+        Ok((required("hashed_node.node", node)?, TreeHash(from_halves(hash_high, hash_low))))
+    }
+}
+
+impl From<&TreeNode> for proto::TreeNode {
+    fn from(node: &TreeNode) -> Self {
+        Self { level: node.level().into(), index: node.index().into() }
+    }
+}
+
+impl TryFrom<proto::TreeNode> for TreeNode {
+    type Error = DecodeError;
+    fn try_from(proto::TreeNode { level, index }: proto::TreeNode) -> Result<Self> {
+        Self::new(narrow("level", level)?, narrow("index", index)?)
+            .ok_or_else(|| out_of_range("index", index))
+    }
+}
+
+impl From<&MembershipMessage> for proto::Membership {
+    fn from(message: &MembershipMessage) -> Self {
+        use proto::membership::Body;
+        let body = match message {
+            &MembershipMessage::Digest { digest, ready } => {
+                let (digest_high, digest_low) = to_halves(digest.0);
+                let (whole, mine, yours) = (false, None, None);
+                Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
+            }
+            &MembershipMessage::Greeting { digest, ready, whole, ref mine, ref yours } => {
+                let (digest_high, digest_low) = to_halves(digest.0);
+                let (mine, yours) = (Some(mine.into()), yours.as_ref().map(Into::into));
+                Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours })
+            }
+            &MembershipMessage::Occupied(BootConflict { by: BootId { store, life }, is_proven }) => {
+                Body::Occupied(proto::BootConflict { store: store.0, life, is_proven })
+            }
+            MembershipMessage::State { cluster, ready } => {
+                let cluster = proto::Cluster::from(cluster.as_ref()).encode_to_vec().into();
+                Body::State(proto::ClusterState { cluster, ready: *ready })
+            }
+        };
+        Self { body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::Membership> for MembershipMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Membership { body }: proto::Membership) -> Result<Self> {
+        use proto::membership::Body;
+        Ok(match choice("membership.body", body)? {
+            Body::Digest(proto::ClusterDigest { digest_high, digest_low, ready, whole, mine, yours }) => {
+                let digest = ClusterDigest(from_halves(digest_high, digest_low));
+                match mine.map(Into::into) {
+                    None => Self::Digest { digest, ready },
+                    Some(mine) => Self::Greeting { digest, ready, whole, mine, yours: yours.map(Into::into) },
+                }
+            }
+            Body::Occupied(proto::BootConflict { store, life, is_proven }) => {
+                Self::Occupied(BootConflict { by: BootId { store: StoreId(store), life }, is_proven })
+            }
+            Body::State(proto::ClusterState { cluster, ready }) => {
+                Self::State { cluster: Arc::new(decode_cluster(&cluster)?), ready }
+            }
+        })
+    }
+}
+
+impl From<&StoreMark> for proto::StoreMark {
+    fn from(&StoreMark { store, boot, commits }: &StoreMark) -> Self {
+        Self { store: store.0, boot, commits }
+    }
+}
+
+impl From<proto::StoreMark> for StoreMark {
+    fn from(proto::StoreMark { store, boot, commits }: proto::StoreMark) -> Self {
+        Self { store: StoreId(store), boot, commits }
+    }
+}
+
+impl From<&ReapMessage> for proto::Reap {
+    fn from(message: &ReapMessage) -> Self {
+        use proto::reap::Body;
+        let (op, fence, body) = match message {
+            ReapMessage::Ask { op, keys, fence } => (op.0, *fence, Body::Ask(encode_all(keys))),
+            ReapMessage::Agree { op, keys, fence } => (op.0, *fence, Body::Agree(encode_all(keys))),
+            ReapMessage::Drop { keys } => (0, 0, Body::Drop(encode_all(keys))),
+        };
+        Self { op, fence, body: Some(body) }
+    }
+}
+
+impl TryFrom<proto::Reap> for ReapMessage {
+    type Error = DecodeError;
+    fn try_from(proto::Reap { op, fence, body }: proto::Reap) -> Result<Self> {
+        use proto::reap::Body;
+        let (op, what) = (OpId(op), "keys to reap");
+        Ok(match choice("reap.body", body)? {
+            Body::Ask(keys) => Self::Ask { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },
+            Body::Agree(keys) => Self::Agree { op, keys: decode_list(what, keys, TryInto::try_into)?, fence },
+            Body::Drop(keys) => Self::Drop { keys: decode_list(what, keys, TryInto::try_into)? },
+        })
     }
 }

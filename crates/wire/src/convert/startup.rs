@@ -1,63 +1,129 @@
+use std::sync::Arc;
 use std::time::Duration;
 
-use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Contact, Share};
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::membership::Contact;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Boot, Config, RepairMechanisms};
 
-use super::Wire;
+use super::common::{decode_quorum, encode_quorum};
+use super::{
+    Codes, Result, copy, encode_nodes, from_code, narrow, optional, out_of_range, required, to_code, to_nanos,
+};
 use crate::error::DecodeError;
-use crate::schema::startup as schema;
+use crate::proto;
 
 // The policy of a planted bug is not included, because no real node uses it.
-codes!("policy", Policy: KeepSiblings, LastWriteWins, OneValue);
+const POLICIES: &Codes<Policy, proto::Policy> = &[
+    (Policy::KeepSiblings, proto::Policy::KeepSiblings),
+    (Policy::LastWriteWins, proto::Policy::LastWriteWins),
+    (Policy::OneValue, proto::Policy::OneValue),
+];
 
-convert! {
-    required Config = schema::Config {
-        [
-            node, name, address, founders, ring: "config.ring", n: "config.n", r: "config.r", w: "config.w",
-            policy, request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
-            hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
-            background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
-            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing
-        ] {Config {
-            node, contact: Contact { name, address }, founders, ring, shares, n, r, w, policy,
-            request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
-            hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
-            background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
-            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, healing, flaw, read_policy,
-        }} = {schema::Config {
-            node, name, address, founders, ring, shares, n, r, w, policy,
-            request_timeout, replica_timeout, forward_timeout, suspect_after, swim_interval, probe_interval,
-            hint_interval, hint_batch_max, hint_bytes_max, anti_entropy_interval, gossip_interval, start_wait,
-            handoff_interval, handoff_batch_max, reap_after, expiry_interval, background_latency_target, background_window,
-            background_rate_min, background_rate_max, past_entries_max, requests_max, storage_inflight_max,
-            request_memory_max, siblings_bytes_max, data_type_bytes_max, digest_reply_bytes_min, background_pause_factor, not_healing: healing, hedge_after,
-        }}
-        encode {
-            _ = flaw;
-            let hedge_after = match read_policy {
+// The settings are too many to destructure. The compiler still reports a new one, where the struct is built.
+impl From<&Config> for proto::Config {
+    fn from(config: &Config) -> Self {
+        let shares = config
+            .shares
+            .iter()
+            .map(|(node, share)| proto::NodeShare { node: node.0, share: Some(share.into()) });
+        Self {
+            node: config.node.0,
+            name: config.contact.name.clone(),
+            address: config.contact.address.clone(),
+            founders: encode_nodes(&config.founders),
+            ring: Some((&config.ring).into()),
+            shares: shares.collect(),
+            n: config.n.into(),
+            r: encode_quorum(config.r),
+            w: encode_quorum(config.w),
+            policy: to_code(POLICIES, config.policy),
+            request_timeout: to_nanos(config.request_timeout),
+            replica_timeout: to_nanos(config.replica_timeout),
+            forward_timeout: to_nanos(config.forward_timeout),
+            swim_interval: to_nanos(config.swim_interval),
+            probe_interval: to_nanos(config.probe_interval),
+            hint_interval: to_nanos(config.hint_interval),
+            anti_entropy_interval: to_nanos(config.anti_entropy_interval),
+            gossip_interval: to_nanos(config.gossip_interval),
+            start_wait: to_nanos(config.start_wait),
+            handoff_interval: to_nanos(config.handoff_interval),
+            background_window: to_nanos(config.background_window),
+            reap_after: config.reap_after.map(to_nanos),
+            expiry_interval: config.expiry_interval.map(to_nanos),
+            background_latency_target: config.background_latency_target.map(to_nanos),
+            suspect_after: config.suspect_after,
+            hint_batch_max: config.hint_batch_max,
+            hint_bytes_max: config.hint_bytes_max,
+            handoff_batch_max: config.handoff_batch_max,
+            background_rate_min: config.background_rate_min,
+            background_rate_max: config.background_rate_max,
+            background_pause_factor: config.background_pause_factor,
+            past_entries_max: config.past_entries_max,
+            requests_max: config.requests_max,
+            storage_inflight_max: config.storage_inflight_max,
+            request_memory_max: config.request_memory_max,
+            siblings_bytes_max: config.siblings_bytes_max,
+            data_type_bytes_max: config.data_type_bytes_max,
+            digest_reply_bytes_min: config.digest_reply_bytes_min,
+            repairs_off: encode_repairs(config.healing),
+            hedge_after: match config.read_policy {
                 ReadPolicy::Hedged { after } => Some(after.map_or(0, |after| after.as_nanos() as u64)),
                 _ => None,
-            };
-            let share = |(node, share): (&NodeId, &Share)| {
-                schema::NodeShare { node: node.0, share: share.to_wire() }
-            };
-            let shares = shares.iter().map(share).collect();
+            },
         }
-        decode {
-            let flaw = None;
-            let hedged = |ns: u64| ReadPolicy::Hedged { after: (ns > 0).then(|| Duration::from_nanos(ns)) };
-            let read_policy = hedge_after.map_or(ReadPolicy::AllAtOnce, hedged);
-            let share = |schema::NodeShare { node, share }| {
-                Ok((NodeId(node), Wire::from_wire(share, "share.share")?))
-            };
-            let shares = shares.into_iter().map(share).collect::<Result<_, DecodeError>>()?;
-        }
+    }
+}
+
+impl TryFrom<proto::Config> for Config {
+    type Error = DecodeError;
+    fn try_from(config: proto::Config) -> Result<Self> {
+        let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
+        let hedged = |ns: u64| ReadPolicy::Hedged { after: (ns > 0).then(|| Duration::from_nanos(ns)) };
+        Ok(Self {
+            node: NodeId(config.node),
+            contact: Contact { name: config.name, address: config.address },
+            founders: config.founders.into_iter().map(NodeId).collect(),
+            ring: required("config.ring", config.ring)?,
+            n: narrow("config.n", config.n)?,
+            r: decode_quorum("config.r", config.r)?,
+            w: decode_quorum("config.w", config.w)?,
+            policy: from_code("policy", POLICIES, config.policy)?,
+            shares: config.shares.into_iter().map(share).collect::<Result<_>>()?,
+            request_timeout: Duration::from_nanos(config.request_timeout),
+            replica_timeout: Duration::from_nanos(config.replica_timeout),
+            forward_timeout: Duration::from_nanos(config.forward_timeout),
+            swim_interval: Duration::from_nanos(config.swim_interval),
+            probe_interval: Duration::from_nanos(config.probe_interval),
+            hint_interval: Duration::from_nanos(config.hint_interval),
+            anti_entropy_interval: Duration::from_nanos(config.anti_entropy_interval),
+            gossip_interval: Duration::from_nanos(config.gossip_interval),
+            start_wait: Duration::from_nanos(config.start_wait),
+            handoff_interval: Duration::from_nanos(config.handoff_interval),
+            background_window: Duration::from_nanos(config.background_window),
+            reap_after: config.reap_after.map(Duration::from_nanos),
+            expiry_interval: config.expiry_interval.map(Duration::from_nanos),
+            background_latency_target: config.background_latency_target.map(Duration::from_nanos),
+            suspect_after: config.suspect_after,
+            hint_batch_max: config.hint_batch_max,
+            hint_bytes_max: config.hint_bytes_max,
+            handoff_batch_max: config.handoff_batch_max,
+            background_rate_min: config.background_rate_min,
+            background_rate_max: config.background_rate_max,
+            background_pause_factor: config.background_pause_factor,
+            past_entries_max: config.past_entries_max,
+            requests_max: config.requests_max,
+            storage_inflight_max: config.storage_inflight_max,
+            request_memory_max: config.request_memory_max,
+            siblings_bytes_max: config.siblings_bytes_max,
+            data_type_bytes_max: config.data_type_bytes_max,
+            digest_reply_bytes_min: config.digest_reply_bytes_min,
+            healing: decode_repairs(config.repairs_off),
+            read_policy: config.hedge_after.map_or(ReadPolicy::AllAtOnce, hedged),
+            flaw: None,
+        })
     }
 }
 
@@ -65,37 +131,45 @@ const NO_ANTI_ENTROPY: u32 = 1;
 const NO_READ_REPAIR: u32 = 2;
 const NO_HINTS: u32 = 4;
 
-impl Wire<u32> for RepairMechanisms {
-    fn to_wire(&self) -> u32 {
-        let Self { anti_entropy, read_repair, hints } = *self;
-        let bits = [(anti_entropy, NO_ANTI_ENTROPY), (read_repair, NO_READ_REPAIR), (hints, NO_HINTS)];
-        bits.into_iter().filter(|(is_on, _)| !is_on).map(|(_, bit)| bit).sum()
+fn encode_repairs(RepairMechanisms { anti_entropy, read_repair, hints }: RepairMechanisms) -> u32 {
+    let bits = [(anti_entropy, NO_ANTI_ENTROPY), (read_repair, NO_READ_REPAIR), (hints, NO_HINTS)];
+    bits.into_iter().filter(|(is_on, _)| !is_on).map(|(_, bit)| bit).sum()
+}
+
+fn decode_repairs(off: u32) -> RepairMechanisms {
+    RepairMechanisms {
+        anti_entropy: off & NO_ANTI_ENTROPY == 0,
+        read_repair: off & NO_READ_REPAIR == 0,
+        hints: off & NO_HINTS == 0,
     }
-    fn from_wire(off: u32, _: &'static str) -> Result<Self, DecodeError> {
+}
+
+impl From<&Boot> for proto::Boot {
+    fn from(Boot { store, number, continuous_since, owed: hints, cluster, seed }: &Boot) -> Self {
+        let total = |&(NodeId(home), HintTotal { keys, bytes })| proto::HintTotal { home, keys, bytes };
+        Self {
+            store: store.0,
+            number: *number,
+            continuous_since: *continuous_since,
+            hints: hints.iter().map(total).collect(),
+            cluster: cluster.as_deref().map(Into::into),
+            seed: copy(seed),
+        }
+    }
+}
+
+impl TryFrom<proto::Boot> for Boot {
+    type Error = DecodeError;
+    fn try_from(boot: proto::Boot) -> Result<Self> {
+        let proto::Boot { store, number, continuous_since, hints, cluster, seed } = boot;
+        let total = |proto::HintTotal { home, keys, bytes }| (NodeId(home), HintTotal { keys, bytes });
         Ok(Self {
-            anti_entropy: off & NO_ANTI_ENTROPY == 0,
-            read_repair: off & NO_READ_REPAIR == 0,
-            hints: off & NO_HINTS == 0,
+            store: StoreId(store),
+            number,
+            continuous_since,
+            owed: hints.into_iter().map(total).collect(),
+            cluster: optional(cluster)?.map(Arc::new),
+            seed: seed.as_ref().try_into().map_err(|_| out_of_range("bytes of a seed", seed.len()))?,
         })
-    }
-}
-
-convert! {
-    required Boot = schema::Boot {
-        [store, number, continuous_since, owed, cluster]
-            {Boot { store, number, continuous_since, owed, cluster, seed }}
-            = {schema::Boot { store, number, continuous_since, owed, cluster, seed }}
-            encode { let seed = seed.to_vec().into(); }
-            decode {
-                let got = seed.len() as u64;
-                let wrong_length = |_| DecodeError::OutOfRange { field: "bytes of a seed", got };
-                let seed = seed.as_ref().try_into().map_err(wrong_length)?;
-            }
-    }
-}
-
-convert! {
-    required (NodeId, HintTotal) = schema::HintTotal {
-        [home, keys, bytes] {(home, HintTotal { keys, bytes })} = {schema::HintTotal { home, keys, bytes }}
     }
 }

@@ -13,7 +13,7 @@ use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::Mutation;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
 use cartwheel_core::listing::{
-    Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as CoverageRefusal,
+    Entry, EntryPage, Listing, ListingMessage, ListingOp, ListingRequest, Query, Refusal as ListingRefusal,
     Scan, Span,
 };
 use cartwheel_core::membership::{
@@ -157,7 +157,7 @@ fn replica_error(g: &mut Gen) -> ReplicaError {
         ReplicaError::Storage(StorageError::Failed),
         ReplicaError::Storage(StorageError::Corrupt),
     ];
-    *g.choose(&errors).expect("not empty")
+    *g.choose(&errors).expect("the list is not empty")
 }
 
 fn replica(g: &mut Gen) -> ReplicaMessage {
@@ -201,11 +201,15 @@ fn client_error(g: &mut Gen) -> ClientError {
         3 => ClientError::Timeout { needed: a, got: b },
         4 => {
             let kinds = [QuorumKind::R, QuorumKind::Pr, QuorumKind::W, QuorumKind::Pw];
-            ClientError::QuorumUnmet { quorum: *g.choose(&kinds).expect("not empty"), needed: a, got: b }
+            ClientError::QuorumUnmet {
+                quorum: *g.choose(&kinds).expect("the list is not empty"),
+                needed: a,
+                got: b,
+            }
         }
         5 => {
             let unfit = [UnmetCondition::Found, UnmetCondition::NotFound, UnmetCondition::Modified];
-            ClientError::Unfit(*g.choose(&unfit).expect("not empty"))
+            ClientError::Unfit(*g.choose(&unfit).expect("the list is not empty"))
         }
         7 => ClientError::Refused(refusal(g)),
         8 => ClientError::Invalid(InvalidRequest::OneValue),
@@ -252,7 +256,7 @@ fn forward(g: &mut Gen) -> ForwardMessage {
 fn tree_node(g: &mut Gen) -> TreeNode {
     let level = below(g, 5) as u8;
     let index = below(g, 16_u64.pow(level.into())) as u16;
-    TreeNode::new(level, index).expect("within its level")
+    TreeNode::new(level, index).expect("the index exists on its level")
 }
 
 fn named_key(g: &mut Gen) -> (Key, Digest) {
@@ -312,7 +316,7 @@ fn member(g: &mut Gen) -> (NodeId, Member) {
     let seen = RingVersion { epoch: RingEpoch(number(g)), fingerprint: any(g) };
     let received = list(g, |g| Partition(any(g))).into_iter().collect();
     let member = Member {
-        status: *g.choose(&statuses).expect("not empty"),
+        status: *g.choose(&statuses).expect("the list is not empty"),
         contact: register(g, contact),
         share: register(g, share),
         progress: Progress { seen, received },
@@ -428,7 +432,7 @@ fn membership(g: &mut Gen) -> MembershipMessage {
 
 fn message(g: &mut Gen) -> Message {
     match below(g, 13) {
-        12 => Message::Coverage(coverage(g)),
+        12 => Message::Coverage(listing(g)),
         11 => Message::Swim(Bytes::from(any::<Vec<u8>>(g))),
         7 | 8 => Message::Membership(membership(g)),
         9 | 10 => Message::Reap(reap(g)),
@@ -463,22 +467,22 @@ fn found(g: &mut Gen) -> EntryPage {
     EntryPage { entries: list(g, entry), next: option(g, entry) }
 }
 
-fn coverage(g: &mut Gen) -> ListingMessage {
+fn listing(g: &mut Gen) -> ListingMessage {
     let op = OpId(any(g));
     let result = match below(g, 6) {
         0..2 => {
             let scan = Scan::new(query(g), partitions(g).into(), option(g, entry), any(g));
             return ListingMessage::Ask { op, n: any(g), scan: Box::new(scan) };
         }
-        2 => Err(CoverageRefusal::NotHere(partitions(g))),
-        3 => Err(CoverageRefusal::Overloaded),
-        4 => Err(CoverageRefusal::StorageFailed),
+        2 => Err(ListingRefusal::NotHere(partitions(g))),
+        3 => Err(ListingRefusal::Overloaded),
+        4 => Err(ListingRefusal::StorageFailed),
         _ => Ok(found(g)),
     };
     ListingMessage::Answer { op, result }
 }
 
-fn coverage_op(g: &mut Gen) -> ListingOp {
+fn listing_op(g: &mut Gen) -> ListingOp {
     match below(g, 3) {
         0 => ListingOp::Next,
         1 => ListingOp::Cancel,
@@ -493,7 +497,7 @@ fn coverage_op(g: &mut Gen) -> ListingOp {
 
 fn any_quorum(g: &mut Gen) -> Quorum {
     *g.choose(&[Quorum::Default, Quorum::One, Quorum::Majority, Quorum::All, Quorum::Count(3)])
-        .expect("not empty")
+        .expect("the list is not empty")
 }
 
 fn client_op(g: &mut Gen) -> ClientOp {
@@ -604,7 +608,7 @@ fn completion(g: &mut Gen) -> StorageCompletion {
 fn input(g: &mut Gen) -> Input {
     let call = CallId(number(g));
     match below(g, 11) {
-        10 => Input::Coverage(ListingRequest { call, op: coverage_op(g) }),
+        10 => Input::Coverage(ListingRequest { call, op: listing_op(g) }),
         0..3 => Input::Client(ClientRequest {
             call,
             request: request(g),
@@ -634,7 +638,7 @@ fn config(g: &mut Gen) -> Config {
         n: any(g),
         r: any_quorum(g),
         w: any_quorum(g),
-        policy: *g.choose(&policies).expect("not empty"),
+        policy: *g.choose(&policies).expect("the list is not empty"),
         read_policy: option(g, |g| option(g, span).filter(|after| !after.is_zero()))
             .map_or(ReadPolicy::AllAtOnce, |after| ReadPolicy::Hedged { after }),
         request_timeout: span(g),

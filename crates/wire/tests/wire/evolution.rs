@@ -56,14 +56,14 @@ struct OlderContext {
 fn older_nodes_ignore_the_time_in_a_context() {
     let context = Context(siblings().context().0.with_latest(WallTime(1_767_225_600_000_000)));
     let bytes = encode_context(&context);
-    let decoded = decode_context(&bytes).expect("what was encoded");
+    let decoded = decode_context(&bytes).expect("encoded bytes can be decoded");
     assert_eq!((decoded.0.latest(), &decoded), (context.0.latest(), &context));
     let body = &bytes[5..];
     let older = OlderContext::decode(body).expect("readable");
     assert_eq!(older.dots.len(), context.0.entries().len());
     let from_older = encode_context(&Context(context.0.with_latest(WallTime(0))));
-    assert_eq!(decode_context(&from_older).expect("what was encoded").0.latest(), WallTime(0));
-    assert!(bytes[5..].starts_with(&from_older[5..]), "the time comes last");
+    assert_eq!(decode_context(&from_older).expect("encoded bytes can be decoded").0.latest(), WallTime(0));
+    assert!(bytes[5..].starts_with(&from_older[5..]), "the time is the last field");
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -158,10 +158,11 @@ fn a_field_added_within_a_version_is_ignored() {
         versions: Vec<Bytes>,
     }
     let reply = Message::Replica(ReplicaMessage::ReadReply { op: OpId(0), result: Ok(siblings()) });
-    let mut envelope = Envelope::decode(encode_message(&reply)).expect("the same field numbers");
+    let mut envelope =
+        Envelope::decode(encode_message(&reply)).expect("both releases use the same field numbers");
     let versions =
         envelope.replica.as_mut().and_then(|r| r.read_reply.as_mut()).and_then(|r| r.siblings.as_mut());
-    for version in &mut versions.expect("a read reply").versions {
+    for version in &mut versions.expect("the message is a read reply").versions {
         // Insert the length-delimited field 60 with the content "new" before the known fields.
         *version = [&[0xe2, 0x03, 3][..], b"new", version].concat().into();
     }
@@ -203,8 +204,8 @@ fn fields_added_to_a_cluster_state_are_ignored() {
         #[prost(bytes = "bytes", repeated, tag = "1")]
         members: Vec<Bytes>,
     }
-    let bytes = encode_cluster(&cluster()).expect("within the limits");
-    let mut newer = Cluster::decode(&bytes[..]).expect("the same field numbers");
+    let bytes = encode_cluster(&cluster()).expect("the value is within the limits");
+    let mut newer = Cluster::decode(&bytes[..]).expect("both releases use the same field numbers");
     newer.motto = "always writable".into();
     for member in &mut newer.members.as_mut().expect("members").members {
         *member = [&[0xe2, 0x03, 3][..], b"new", member].concat().into();

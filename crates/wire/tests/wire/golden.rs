@@ -79,7 +79,7 @@ const SIBLINGS: &str = concat!(
 fn a_record() {
     let record =
         Record { siblings: siblings(), last_dot: Some(dot(1, 2)), hints: vec![NodeId(7), NodeId(8)] };
-    let bytes = encode_record(&record).expect("within the limits");
+    let bytes = encode_record(&record).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),
         format!(
@@ -239,7 +239,7 @@ fn forward_messages() {
 #[test]
 fn anti_entropy_messages() {
     let (op, partition) = (OpId(5), Partition(7));
-    let node = TreeNode::new(1, 2).expect("within its level");
+    let node = TreeNode::new(1, 2).expect("the index exists on its level");
     let compare =
         AntiEntropyMessage::Compare { op, partition, nodes: vec![(node, TreeHash(0x0102 << 64 | 0x0304))] };
     assert_message(
@@ -270,7 +270,7 @@ fn liveness_messages() {
 }
 
 #[test]
-fn coverage_messages() {
+fn listing_messages() {
     let op = OpId(5);
     let entry = || Entry { term: Bytes::from_static(b"7"), key: Bytes::from_static(b"k") };
     let span = Span { from: Bytes::from_static(b"1"), to: Some(Bytes::from_static(b"9")) };
@@ -336,7 +336,7 @@ const CLUSTER: &str = "0a7d0a7b090a0000000000000010031a240802110a000000000000001
 
 #[test]
 fn a_cluster_state() {
-    let bytes = encode_cluster(&cluster()).expect("within the limits");
+    let bytes = encode_cluster(&cluster()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), CLUSTER);
     assert_eq!(decode_cluster(&bytes), Ok(cluster()));
     let state = MembershipMessage::State { cluster: Arc::new(cluster()), ready: true };
@@ -352,7 +352,7 @@ fn a_ring_that_lists_all_homes() {
     let next = Some((Phase::Switching, vec![b; 8]));
     let ring = Ring::from_homes(RingEpoch(4), 8, [a, b].repeat(8), next).expect("a ring");
     let state = Cluster { members: [].into(), ring, staged: Register::default(), ..cluster() };
-    let bytes = encode_cluster(&state).expect("within the limits");
+    let bytes = encode_cluster(&state).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),
         "0a001236080412100a000000000000000b000000000000001a1000010001000100010001000100010001220c08021208010101010101010128081a021a0020032904030000000000003005"
@@ -386,7 +386,7 @@ const PROPS: &str = "3a4d0a12120563617274731801210a000000000000000a370a017412056
 
 #[test]
 fn a_cluster_state_with_properties_of_buckets() {
-    let bytes = encode_cluster(&cluster_with_props()).expect("within the limits");
+    let bytes = encode_cluster(&cluster_with_props()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), format!("{CLUSTER}{PROPS}"));
     assert_eq!(decode_cluster(&bytes), Ok(cluster_with_props()));
 }
@@ -419,7 +419,7 @@ const TYPES: &str = "424e0a360a321204686c6c731802210a0000000000000080010588010e9
 
 #[test]
 fn a_cluster_state_with_bucket_types() {
-    let bytes = encode_cluster(&cluster_with_types()).expect("within the limits");
+    let bytes = encode_cluster(&cluster_with_types()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), format!("{CLUSTER}{TYPES}"));
     assert_eq!(decode_cluster(&bytes), Ok(cluster_with_types()));
 }

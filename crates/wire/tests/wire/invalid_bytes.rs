@@ -47,14 +47,14 @@ cartwheel_laws::laws! {
     }
 
     fn damaged_records_never_panic(record: AnyRecord, at: usize, flip: u8, cut: usize) -> bool {
-        let bytes = encode_record(&record.0).expect("within the limits");
+        let bytes = encode_record(&record.0).expect("the value is within the limits");
         decode_as_anything(&damage(&bytes, at, flip, cut));
         true
     }
 
     /// If a damaged state can be decoded, merging it and planning with it must not panic either.
     fn damaged_clusters_never_panic(cluster: AnyCluster, at: usize, flip: u8, cut: usize) -> bool {
-        let bytes = encode_cluster(&cluster.0).expect("within the limits");
+        let bytes = encode_cluster(&cluster.0).expect("the value is within the limits");
         if let Ok(mut hostile) = decode_cluster(&damage(&bytes, at, flip, cut)) {
             let ours = cluster.0;
             if ours.is_same_cluster(&hostile) {
@@ -107,8 +107,9 @@ fn read_reply_with(siblings: cartwheel_core::version::Siblings) -> Vec<u8> {
 }
 
 fn replace_bytes(bytes: &[u8], from: &[u8], to: &[u8]) -> Bytes {
-    assert_eq!(from.len(), to.len(), "lengths around it must stay right");
-    let at = bytes.windows(from.len()).position(|window| window == from).expect("it is there");
+    assert_eq!(from.len(), to.len(), "the replacement must have the same length");
+    let at =
+        bytes.windows(from.len()).position(|window| window == from).expect("the bytes contain the pattern");
     let mut bytes = bytes.to_vec();
     bytes[at..at + from.len()].copy_from_slice(to);
     bytes.into()
@@ -116,7 +117,7 @@ fn replace_bytes(bytes: &[u8], from: &[u8], to: &[u8]) -> Bytes {
 
 /// Returns the last six bytes of an encoded dot: field 3 (boot 3), field 4 (mint 1) and field 5 (the counter).
 fn encoded_tail(dot: Dot) -> [u8; 6] {
-    let counter = u8::try_from(dot.counter).expect("a small counter");
+    let counter = u8::try_from(dot.counter).expect("the counter fits into one byte");
     [0x18, 3, 0x20, 1, 0x28, counter]
 }
 
@@ -140,8 +141,11 @@ fn a_dot_with_a_counter_above_the_maximum_is_refused() {
     for got in [Dot::COUNTER_MAX + 1, u64::MAX - 1, u64::MAX] {
         let refused = DecodeError::OutOfRange { field: "counter of a dot", got };
         assert_eq!(decode_context(&encode_context(&context(got))), Err(refused.clone()));
-        let kept = Record { last_dot: Some(dot(1, got)), ..Record::default() };
-        assert_eq!(decode_record(encode_record(&kept).expect("it is short").into()), Err(refused));
+        let record = Record { last_dot: Some(dot(1, got)), ..Record::default() };
+        assert_eq!(
+            decode_record(encode_record(&record).expect("the record is within the limits").into()),
+            Err(refused)
+        );
     }
 }
 

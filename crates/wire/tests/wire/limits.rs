@@ -55,7 +55,7 @@ fn values_at_the_limits_are_accepted() {
         last_dot: None,
         hints: (0..NODES_MAX as u64).map(NodeId).collect(),
     };
-    let bytes = encode_record(&full).expect("at the limit");
+    let bytes = encode_record(&full).expect("a record at the limit is accepted");
     assert_eq!(decode_record(bytes.into()), Ok(full));
     let longest = Context(vector(20_000));
     assert_eq!(decode_context(&encode_context(&longest)), Ok(longest));
@@ -63,7 +63,7 @@ fn values_at_the_limits_are_accepted() {
     let key = Key::new(b"", &zeros);
     assert!(key_fits(&key));
     let bytes = encode_key(&key);
-    assert!(bytes.len() + 8 <= usize::from(u16::MAX), "the engine's longest key, behind a hint's home");
+    assert!(bytes.len() + 8 <= usize::from(u16::MAX), "the key of a hint must fit into the storage engine");
     assert_eq!(decode_key(&bytes), Ok(key));
 }
 
@@ -171,7 +171,11 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
     };
     let all = ask(PARTITIONS_MAX);
     let bytes = encode_message(&all);
-    assert!(bytes.len() < PARTITIONS_MAX + 100, "a byte each: {}", bytes.len());
+    assert!(
+        bytes.len() < PARTITIONS_MAX + 100,
+        "each partition must take one byte, but the message has {}",
+        bytes.len()
+    );
     assert_eq!(decode_message(bytes), Ok(all));
     let refused = decode_message(encode_message(&ask(PARTITIONS_MAX + 1)));
     assert_eq!(refused, Err(too_many("partitions", PARTITIONS_MAX)));
@@ -253,7 +257,7 @@ fn a_cluster_state_at_its_limits_is_encoded_and_decoded() {
     full.props = buckets(PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len()).props;
     full.types = types(TYPES_MAX, PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len()).types;
     full.metadata = entries(METADATA_ENTRIES_MAX, METADATA_BYTES_MAX / METADATA_ENTRIES_MAX).metadata;
-    let bytes = encode_cluster(&full).expect("at the limits");
+    let bytes = encode_cluster(&full).expect("a state at the limits is accepted");
     assert!(bytes.len() < CLUSTER_BYTES_MAX / 2, "{}", bytes.len());
     assert_eq!(decode_cluster(&bytes), Ok(full));
 }
@@ -287,7 +291,7 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
         (one(Member { boots: copied, ..Member::default() }), "boots of one number", LIVES_MAX),
         (buckets(BUCKETS_MAX + 1, 8), "buckets with properties", BUCKETS_MAX),
         (types(4 * TYPES_MAX + 1, 8), "bucket types", 4 * TYPES_MAX),
-        (entries(4 * METADATA_ENTRIES_MAX + 1, 8), "entries kept for drivers", 4 * METADATA_ENTRIES_MAX),
+        (entries(4 * METADATA_ENTRIES_MAX + 1, 8), "metadata entries", 4 * METADATA_ENTRIES_MAX),
         (entries(1, METADATA_NAME_BYTES_MAX + 1), "bytes of an entry's name", METADATA_NAME_BYTES_MAX),
         (buckets(1, PROPS_NAME_BYTES_MAX), "bytes of a bucket's name", PROPS_NAME_BYTES_MAX),
     ] {

@@ -47,7 +47,10 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
     let op = ClientOp::Put { context: Context::EMPTY, value, options: WriteOptions::default() };
     let key = Key::new(b"carts", b"alice");
     for input in [
-        Input::Peer { from: NodeId(2), message: decode_message(bytes.clone()).expect("what was encoded") },
+        Input::Peer {
+            from: NodeId(2),
+            message: decode_message(bytes.clone()).expect("encoded bytes can be decoded"),
+        },
         Input::Storage(StorageCompletion::Read { ticket, result: Ok(siblings) }),
         Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }),
         Input::Client(ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None }),
@@ -65,13 +68,13 @@ cartwheel_laws::laws! {
     }
 
     fn records(record: AnyRecord) -> bool {
-        let bytes = encode_record(&record.0).expect("within the limits");
+        let bytes = encode_record(&record.0).expect("the value is within the limits");
         decode_record(bytes.into()).as_ref() == Ok(&record.0)
     }
 
     fn clusters(cluster: AnyCluster) -> bool {
-        let bytes = encode_cluster(&cluster.0).expect("within the limits");
-        let decoded = decode_cluster(&bytes).expect("what was encoded");
+        let bytes = encode_cluster(&cluster.0).expect("the value is within the limits");
+        let decoded = decode_cluster(&bytes).expect("encoded bytes can be decoded");
         decoded == cluster.0 && decoded.digest() == cluster.0.digest()
     }
 
@@ -86,7 +89,7 @@ cartwheel_laws::laws! {
     /// The values of a message that a node has received are slices of its bytes. Those of other messages are not.
     fn split_inputs_from_peers(message: AnyMessage) -> bool {
         let bytes = encode_message(&message.0);
-        [decode_message(bytes.clone()).expect("what was encoded"), message.0].into_iter().all(|message| {
+        [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(|message| {
             let input = Input::Peer { from: NodeId(7), message };
             decode_input(join_values(&input, Some(&bytes))) == Ok(input)
         })
@@ -98,7 +101,7 @@ cartwheel_laws::laws! {
 
     /// Settings cannot be compared, so compare their debug output.
     fn configs(config: AnyConfig) -> bool {
-        let decoded = decode_config(encode_config(&config.0).into()).expect("what was encoded");
+        let decoded = decode_config(encode_config(&config.0).into()).expect("encoded bytes can be decoded");
         format!("{decoded:?}") == format!("{:?}", config.0)
     }
 
@@ -137,7 +140,7 @@ fn values_are_slices_of_the_message_they_came_in() {
     let bytes = encode_message(&Message::Replica(write));
     let frame = bytes.as_ptr_range();
     let Ok(Message::Replica(ReplicaMessage::Write { siblings, .. })) = decode_message(bytes) else {
-        panic!("a write was sent");
+        panic!("the decoded message is not a write");
     };
     let values: Vec<&Bytes> = siblings
         .versions()

@@ -1,74 +1,119 @@
-use bytes::Bytes;
+use cartwheel_core::Key;
 use cartwheel_core::bucket::{Bucket, BucketType, Datatype, PROPS_NAME_BYTES_MAX, Props, UnknownProps};
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Register;
-use cartwheel_core::{Key, Quorum};
 
-use crate::convert::{Wire, decode_list, out_of_range, required};
-use crate::error::{DecodeError, check_limit};
-use crate::schema::cluster::{OpaqueProperty, WrittenProps, WrittenType};
+use crate::convert::common::{encode_quorum, optional_quorum};
+use crate::convert::{
+    Codes, Result, copy, decode_list, from_code, narrow_optional, out_of_range, present, to_code,
+};
+use crate::error::check_limit;
+use crate::proto::{self, WrittenProps, WrittenType};
 
-codes!("datatype", Datatype: Counter, Set, Map, Gset, Hll);
+const DATATYPES: &Codes<Datatype, proto::DataTypeKind> = &[
+    (Datatype::Counter, proto::DataTypeKind::Counter),
+    (Datatype::Set, proto::DataTypeKind::Set),
+    (Datatype::Map, proto::DataTypeKind::Map),
+    (Datatype::Gset, proto::DataTypeKind::Gset),
+    (Datatype::Hll, proto::DataTypeKind::Hll),
+];
 
-// The bucket and the version of the properties are added by `encode_props`.
-convert! {
-    required Props = WrittenProps {
-        [
-            n_val: "props.n_val", r: "props.r", w: "props.w", pr: "props.pr", pw: "props.pw", dw: "props.dw",
-            node_confirms: "props.node_confirms", notfound_ok, basic_quorum, allow_mult, last_write_wins,
-            datatype, hll_precision: "props.hll_precision", write_once
-        ] {Props {
-            n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, allow_mult, last_write_wins,
-            datatype, hll_precision, write_once, ttl, others,
-        }} = {WrittenProps {
-            bucket_type, bucket, count, by,
-            n_val, r, w, pr, pw, dw, node_confirms, notfound_ok, basic_quorum, allow_mult, last_write_wins,
-            datatype, hll_precision, write_once, others,
-        }}
-        encode {
-            let (bucket_type, bucket, count, by) = (None, Bytes::new(), 0, 0);
-            let other = |(name, value): (&[u8], &[u8])| OpaqueProperty { name: copy(name), value: copy(value) };
-            let others = Props { ttl: *ttl, others: others.clone(), ..Props::default() }.encoded_others();
-            let others = (!others.is_empty()).then(|| others.iter().map(other).collect());
-        }
-        decode {
-            _ = (bucket_type, bucket, count, by);
-            let other = |OpaqueProperty { name, value }| Ok((name.into(), value.into()));
-            let mut others: UnknownProps = decode_list("properties that are only kept", others.unwrap_or_default(), other)?;
-            let ttl = others.take_ttl();
-        }
+pub fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenProps {
+    let Register { count, by, value: props } = register;
+    let Props {
+        n_val,
+        r,
+        w,
+        pr,
+        pw,
+        dw,
+        node_confirms,
+        notfound_ok,
+        basic_quorum,
+        allow_mult,
+        last_write_wins,
+        datatype,
+        hll_precision,
+        write_once,
+        ttl: _,
+        others: _,
+    } = *props;
+    // The time to live is encoded as one of the unknown properties, so that earlier releases pass it on.
+    let others = props.encoded_others();
+    let other = |(name, value)| proto::UnknownProp { name: copy(name), value: copy(value) };
+    WrittenProps {
+        bucket_type: (bucket.bucket_type != Key::DEFAULT_TYPE).then(|| copy(&bucket.bucket_type)),
+        bucket: copy(&bucket.name),
+        count: *count,
+        by: by.0,
+        r: r.map(encode_quorum),
+        w: w.map(encode_quorum),
+        pr: pr.map(encode_quorum),
+        pw: pw.map(encode_quorum),
+        dw: dw.map(encode_quorum),
+        n_val: n_val.map(u32::from),
+        node_confirms: node_confirms.map(u32::from),
+        hll_precision: hll_precision.map(u32::from),
+        notfound_ok,
+        basic_quorum,
+        allow_mult,
+        last_write_wins,
+        write_once,
+        datatype: datatype.map(|datatype| to_code(DATATYPES, datatype)),
+        others: (!others.is_empty()).then(|| others.iter().map(other).collect()),
     }
 }
 
-pub(in crate::convert) fn encode_props((bucket, register): (&Bucket, &Register<Props>)) -> WrittenProps {
-    let Register { count, by, value: props } = register;
-    let bucket_type = (bucket.bucket_type != Key::DEFAULT_TYPE).then(|| copy(&bucket.bucket_type));
-    WrittenProps { bucket_type, bucket: copy(&bucket.name), count: *count, by: by.0, ..props.into() }
-}
-
-/// Returns the bucket under which the properties of a bucket type are encoded: it has the name of the type, and is in the
-/// default type.
-pub(in crate::convert) fn type_as_bucket(name: &[u8]) -> Bucket {
-    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.to_vec() }
-}
-
-pub(super) fn encode_type((name, bucket_type): (&Vec<u8>, &BucketType)) -> WrittenType {
-    let BucketType { is_active, props } = bucket_type;
-    WrittenType { props: Some(encode_props((&type_as_bucket(name), props))), is_active: *is_active }
-}
-
-fn copy(name: &[u8]) -> Bytes {
-    Bytes::copy_from_slice(name)
-}
-
-pub(super) fn decode_type(written: WrittenType, n: u8) -> Result<(Vec<u8>, BucketType), DecodeError> {
-    let (bucket, props) = decode_checked(required("type.props", written.props)?, n)?;
-    Ok((bucket.name, BucketType { is_active: written.is_active, props }))
+/// Decodes the properties in an operator's request. They may be invalid: the core checks them.
+pub fn decode_unchecked(written: WrittenProps) -> Result<(Bucket, Register<Props>)> {
+    let WrittenProps {
+        bucket_type,
+        bucket,
+        count,
+        by,
+        n_val,
+        r,
+        w,
+        pr,
+        pw,
+        dw,
+        node_confirms,
+        notfound_ok,
+        basic_quorum,
+        allow_mult,
+        last_write_wins,
+        datatype,
+        hll_precision,
+        write_once,
+        others,
+    } = written;
+    let other = |proto::UnknownProp { name, value }| Ok((name.into(), value.into()));
+    let mut others: UnknownProps = decode_list("unknown properties", others.unwrap_or_default(), other)?;
+    let props = Props {
+        n_val: narrow_optional("props.n_val", n_val)?,
+        r: optional_quorum("props.r", r)?,
+        w: optional_quorum("props.w", w)?,
+        pr: optional_quorum("props.pr", pr)?,
+        pw: optional_quorum("props.pw", pw)?,
+        dw: optional_quorum("props.dw", dw)?,
+        node_confirms: narrow_optional("props.node_confirms", node_confirms)?,
+        notfound_ok,
+        basic_quorum,
+        allow_mult,
+        last_write_wins,
+        datatype: datatype.map(|code| from_code("datatype", DATATYPES, code)).transpose()?,
+        hll_precision: narrow_optional("props.hll_precision", hll_precision)?,
+        write_once,
+        ttl: others.take_ttl(),
+        others,
+    };
+    let bucket_type = bucket_type.map_or_else(|| Key::DEFAULT_TYPE.to_vec(), Vec::from);
+    Ok((Bucket { bucket_type, name: bucket.into() }, Register { count, by: NodeId(by), value: props }))
 }
 
 /// Decodes the properties of a bucket, in a cluster with N = `n`. It refuses properties that no request could meet,
 /// because no node would have accepted them.
-pub(super) fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>), DecodeError> {
+pub fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Register<Props>)> {
     let (bucket, register) = decode_unchecked(written)?;
     let props = &register.value;
     props.check(n).map_err(|_| out_of_range("props", props.n_val.unwrap_or(n)))?;
@@ -77,32 +122,18 @@ pub(super) fn decode_checked(written: WrittenProps, n: u8) -> Result<(Bucket, Re
     Ok((bucket, register))
 }
 
-/// Decodes the properties in an operator's request. They may be invalid: the core checks them.
-pub(in crate::convert) fn decode_unchecked(
-    mut written: WrittenProps,
-) -> Result<(Bucket, Register<Props>), DecodeError> {
-    let bucket_type = written.bucket_type.take().map_or_else(|| Key::DEFAULT_TYPE.to_vec(), Vec::from);
-    let bucket = Bucket { bucket_type, name: std::mem::take(&mut written.bucket).into() };
-    Ok((bucket, Register { count: written.count, by: NodeId(written.by), value: written.try_into()? }))
+/// Returns the bucket under which the properties of a bucket type are encoded: it has the name of the type, and is in the
+/// default type.
+pub fn type_as_bucket(name: &[u8]) -> Bucket {
+    Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: name.to_vec() }
 }
 
-/// The numbers that Riak uses for the words.
-const WORDS: [(Quorum, u32); 4] = [
-    (Quorum::One, u32::MAX - 1),
-    (Quorum::Majority, u32::MAX - 2),
-    (Quorum::All, u32::MAX - 3),
-    (Quorum::Default, u32::MAX - 4),
-];
+pub fn encode_type((name, bucket_type): (&Vec<u8>, &BucketType)) -> WrittenType {
+    let BucketType { is_active, props } = bucket_type;
+    WrittenType { props: Some(encode_props((&type_as_bucket(name), props))), is_active: *is_active }
+}
 
-impl Wire<u32> for Quorum {
-    fn to_wire(&self) -> u32 {
-        match self {
-            Self::Count(count) => (*count).into(),
-            word => WORDS.iter().find(|(known, _)| known == word).map_or(0, |(_, number)| *number),
-        }
-    }
-    fn from_wire(number: u32, name: &'static str) -> Result<Self, DecodeError> {
-        let word = WORDS.iter().find(|(_, known)| *known == number).map(|(word, _)| *word);
-        word.map_or_else(|| u8::from_wire(number, name).map(Self::Count), Ok)
-    }
+pub fn decode_type(WrittenType { props, is_active }: WrittenType, n: u8) -> Result<(Vec<u8>, BucketType)> {
+    let (bucket, props) = decode_checked(present("type.props", props)?, n)?;
+    Ok((bucket.name, BucketType { is_active, props }))
 }

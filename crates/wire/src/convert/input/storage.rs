@@ -1,122 +1,232 @@
 use cartwheel_core::Key;
 use cartwheel_core::anti_entropy::TreeHash;
+use cartwheel_core::id::NodeId;
 use cartwheel_core::replica::{Change, UpdateError};
-use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion as Core, StorageError};
+use cartwheel_core::ring::Partition;
+use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion as Completion, StorageError, Ticket};
 use cartwheel_core::version::{Digest, Siblings};
 
-use crate::convert::{from_halves, out_of_range, to_halves, unknown};
+use crate::convert::{
+    Codes, Result, choice, decode_all, encode_all, encode_nodes, from_code, from_halves, optional,
+    out_of_range, required, to_code, to_halves, unknown_code,
+};
 use crate::error::DecodeError;
-use crate::schema::NoData;
-use crate::schema::input::{self as schema, Completion, Failure, Outcome};
+use crate::proto::completion::Outcome;
+use crate::proto::{self, StorageOp};
 
-codes!("storage error", StorageError: Failed, Corrupt);
+const ERRORS: &Codes<StorageError, proto::StorageError> = &[
+    (StorageError::Failed, proto::StorageError::Failed),
+    (StorageError::Corrupt, proto::StorageError::Corrupt),
+];
 
-// The numbers of refused updates and of failed operations must never change.
-convert! {
-    required Core = Completion {
-        [ticket, siblings] {Core::Read { ticket, result: Ok(siblings) }}
-            = {Completion { ticket, completed: Some(Outcome::Read(siblings)) }}
-        [ticket, change] {Core::Applied { ticket, result: Ok(Ok(change)) }}
-            = {Completion { ticket, completed: Some(Outcome::Applied(change)) }}
-        [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::NotFound)) }}
-            = {Completion { ticket, completed: Some(Outcome::Refused(1)) }}
-        [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::MovedOn)) }}
-            = {Completion { ticket, completed: Some(Outcome::Refused(2)) }}
-        [ticket] {Core::Applied { ticket, result: Ok(Err(UpdateError::Spent)) }}
-            = {Completion { ticket, completed: Some(Outcome::Refused(3)) }}
-        [ticket, refusal] {Core::Applied { ticket, result: Ok(Err(UpdateError::Mutation(refusal))) }}
-            = {Completion { ticket, completed: Some(Outcome::NotChanged(refusal)) }}
-        [ticket, bytes] {Core::Applied { ticket, result: Ok(Err(UpdateError::SiblingsTooLarge { bytes })) }}
-            = {Completion { ticket, completed: Some(Outcome::SiblingsTooLarge(bytes)) }}
-        [ticket, records] {Core::Hints { ticket, result: Ok(records) }}
-            = {Completion { ticket, completed: Some(Outcome::Hints(schema::Records { records })) }}
-        [ticket] {Core::TreeHashes { ticket, result: Ok(hashes) }}
-            = {Completion { ticket, completed: Some(Outcome::TreeHashes(schema::TreeHashes { halves })) }}
-            encode {
-                let halves = hashes.iter().map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
-                let halves = halves.flatten().collect();
+impl From<&Completion> for proto::Completion {
+    fn from(completion: &Completion) -> Self {
+        let news = |outcome| Self { ticket: 0, outcome: Some(outcome) };
+        match completion {
+            Completion::Read { ticket, result } => {
+                encode_result(*ticket, StorageOp::Read, result, |siblings| Outcome::Read(siblings.into()))
             }
-            decode { let hashes = decode_hashes(&halves)?; }
-        [ticket, keys] {Core::LeafKeys { ticket, result: Ok(keys) }}
-            = {Completion { ticket, completed: Some(Outcome::LeafKeys(schema::LeafKeys { keys })) }}
-        [ticket, records, next] {Core::Page { ticket, result: Ok(Page { records, next }) }}
-            = {Completion { ticket, completed: Some(Outcome::Page(schema::Page { records, next })) }}
-        [ticket, names] {Core::Names { ticket, result: Ok(names) }}
-            = {Completion { ticket, completed: Some(Outcome::Names(schema::Names { names })) }}
-        [ticket] {Core::Saved { ticket, result: Ok(()) }}
-            = {Completion { ticket, completed: Some(Outcome::Saved(NoData {})) }}
-        [ticket, partitions] {Core::Occupied { ticket, result: Ok(partitions) }}
-            = {Completion { ticket, completed: Some(Outcome::Occupied(schema::Partitions { partitions })) }}
-        [ticket, page] {Core::Found { ticket, result: Ok(page) }}
-            = {Completion { ticket, completed: Some(Outcome::Found(page)) }}
-        [ticket, error] {Core::Read { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 1, error })) }}
-        [ticket, error] {Core::Applied { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 2, error })) }}
-        [ticket, error] {Core::Hints { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 3, error })) }}
-        [ticket, error] {Core::TreeHashes { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 4, error })) }}
-        [ticket, error] {Core::LeafKeys { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 5, error })) }}
-        [ticket, error] {Core::Page { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 6, error })) }}
-        [ticket, error] {Core::Names { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 7, error })) }}
-        [ticket, error] {Core::Saved { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 8, error })) }}
-        [ticket, error] {Core::Occupied { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 9, error })) }}
-        [ticket, error] {Core::Found { ticket, result: Err(error) }}
-            = {Completion { ticket, completed: Some(Outcome::Failed(Failure { kind: 10, error })) }}
-        [ticket] {Core::Synced { through: ticket }}
-            = {Completion { ticket, completed: Some(Outcome::Synced(NoData {})) }}
-        [commits] {Core::Holds { commits }}
-            = {Completion { ticket, completed: Some(Outcome::Holds(commits)) }}
-            encode { let ticket = 0; }
-            decode { _ = ticket; }
-        [partitions] {Core::Damaged { partitions, may_hold_reaped: false }}
-            = {Completion { ticket, completed: Some(Outcome::Gaps(schema::Partitions { partitions })) }}
-            encode { let ticket = 0; }
-            decode { _ = ticket; }
-        [partitions] {Core::Damaged { partitions, may_hold_reaped: true }}
-            = {Completion { ticket, completed: Some(Outcome::UncheckedGaps(schema::Partitions { partitions })) }}
-            encode { let ticket = 0; }
-            decode { _ = ticket; }
-        [] {Core::SyncFailed} = {Completion { ticket, completed: Some(Outcome::SyncFailed(NoData {})) }}
-            encode { let ticket = 0; }
-            decode { _ = ticket; }
-        unknown {
-            Completion { completed: Some(Outcome::Refused(code)), .. }
-                => DecodeError::UnknownCode { what: "refusal", code },
-            Completion { completed: Some(Outcome::Failed(Failure { kind: code, .. })), .. }
-                => DecodeError::UnknownCode { what: "request", code },
-            Completion { completed: None, .. } => unknown("completion.completed"),
+            Completion::Applied { ticket, result } => {
+                encode_result(*ticket, StorageOp::Apply, result, encode_update)
+            }
+            Completion::Hints { ticket, result } => {
+                encode_result(*ticket, StorageOp::Hints, result, |records| {
+                    Outcome::Hints(proto::Records { records: encode_all(records) })
+                })
+            }
+            Completion::TreeHashes { ticket, result } => {
+                encode_result(*ticket, StorageOp::TreeHashes, result, |hashes| {
+                    let halves = hashes.iter().flat_map(|hash| <[u64; 2]>::from(to_halves(hash.0)));
+                    Outcome::TreeHashes(proto::TreeHashes { halves: halves.collect() })
+                })
+            }
+            Completion::LeafKeys { ticket, result } => {
+                encode_result(*ticket, StorageOp::LeafKeys, result, |keys| {
+                    Outcome::LeafKeys(proto::LeafKeys { keys: encode_all(keys) })
+                })
+            }
+            Completion::Page { ticket, result } => {
+                encode_result(*ticket, StorageOp::Page, result, |Page { records, next }| {
+                    let next = next.as_ref().map(Into::into);
+                    Outcome::Page(proto::Page { records: encode_all(records), next })
+                })
+            }
+            Completion::Names { ticket, result } => {
+                encode_result(*ticket, StorageOp::Summaries, result, |summaries| {
+                    Outcome::Summaries(proto::RecordSummaries { summaries: encode_all(summaries) })
+                })
+            }
+            Completion::Saved { ticket, result } => {
+                encode_result(*ticket, StorageOp::Save, result, |()| Outcome::Saved(()))
+            }
+            Completion::Occupied { ticket, result } => {
+                encode_result(*ticket, StorageOp::Occupied, result, |partitions| {
+                    Outcome::Occupied(encode_partitions(partitions))
+                })
+            }
+            Completion::Found { ticket, result } => {
+                encode_result(*ticket, StorageOp::Scan, result, |page| Outcome::Found(page.into()))
+            }
+            Completion::Synced { through } => Self { ticket: through.0, outcome: Some(Outcome::Synced(())) },
+            Completion::SyncFailed => news(Outcome::SyncFailed(())),
+            Completion::Holds { commits } => news(Outcome::Holds(*commits)),
+            Completion::Damaged { partitions, may_hold_reaped } => {
+                let gaps = encode_partitions(partitions);
+                news(if *may_hold_reaped { Outcome::UncheckedGaps(gaps) } else { Outcome::Gaps(gaps) })
+            }
         }
     }
 }
 
-same_fields! { Change = schema::StateChange [siblings: "applied.siblings", dot, newly_owed] }
-
-convert! {
-    required (Key, Siblings) = schema::KeyedRecord {
-        [key: "record.key", siblings: "record.siblings"] {(key, siblings)}
-            = {schema::KeyedRecord { key, siblings }}
-    }
-}
-
-convert! {
-    required RecordSummary = schema::Name {
-        [is_owed] {RecordSummary { digest, is_owed }} = {schema::Name { digest_high, digest_low, is_owed }}
-            encode { let (digest_high, digest_low) = digest.map(|digest| to_halves(digest.0)).unzip(); }
-            decode {
-                let halves = digest_high.zip(digest_low);
-                let digest = halves.map(|(high, low)| Digest(from_halves(high, low)));
+impl TryFrom<proto::Completion> for Completion {
+    type Error = DecodeError;
+    fn try_from(proto::Completion { ticket, outcome }: proto::Completion) -> Result<Self> {
+        let ticket = Ticket(ticket);
+        let refused = |error| Self::Applied { ticket, result: Ok(Err(error)) };
+        Ok(match choice("completion.outcome", outcome)? {
+            Outcome::Read(siblings) => Self::Read { ticket, result: Ok(siblings.try_into()?) },
+            Outcome::Applied(change) => Self::Applied { ticket, result: Ok(Ok(change.try_into()?)) },
+            Outcome::Refused(code) => refused(match proto::UpdateError::try_from(code).unwrap_or_default() {
+                proto::UpdateError::Unspecified => return Err(unknown_code("refusal", code)),
+                proto::UpdateError::NotFound => UpdateError::NotFound,
+                proto::UpdateError::MovedOn => UpdateError::MovedOn,
+                proto::UpdateError::Spent => UpdateError::Spent,
+            }),
+            Outcome::NotChanged(refusal) => refused(UpdateError::Mutation(refusal.try_into()?)),
+            Outcome::SiblingsTooLarge(bytes) => refused(UpdateError::SiblingsTooLarge { bytes }),
+            Outcome::Hints(proto::Records { records }) => {
+                Self::Hints { ticket, result: Ok(decode_all(records)?) }
             }
+            Outcome::TreeHashes(proto::TreeHashes { halves }) => {
+                Self::TreeHashes { ticket, result: Ok(decode_hashes(&halves)?) }
+            }
+            Outcome::LeafKeys(proto::LeafKeys { keys }) => {
+                Self::LeafKeys { ticket, result: Ok(decode_all(keys)?) }
+            }
+            Outcome::Page(proto::Page { records, next }) => Self::Page {
+                ticket,
+                result: Ok(Page { records: decode_all(records)?, next: optional(next)? }),
+            },
+            Outcome::Summaries(proto::RecordSummaries { summaries }) => {
+                Self::Names { ticket, result: Ok(summaries.into_iter().map(Into::into).collect()) }
+            }
+            Outcome::Saved(()) => Self::Saved { ticket, result: Ok(()) },
+            Outcome::Occupied(partitions) => {
+                Self::Occupied { ticket, result: Ok(decode_partitions(partitions)) }
+            }
+            Outcome::Found(page) => Self::Found { ticket, result: Ok(page.try_into()?) },
+            Outcome::Failed(failure) => decode_failure(ticket, failure)?,
+            Outcome::Synced(()) => Self::Synced { through: ticket },
+            Outcome::SyncFailed(()) => Self::SyncFailed,
+            Outcome::Holds(commits) => Self::Holds { commits },
+            Outcome::Gaps(gaps) => {
+                Self::Damaged { partitions: decode_partitions(gaps), may_hold_reaped: false }
+            }
+            Outcome::UncheckedGaps(gaps) => {
+                Self::Damaged { partitions: decode_partitions(gaps), may_hold_reaped: true }
+            }
+        })
     }
 }
 
-fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>, DecodeError> {
+fn encode_result<T>(
+    ticket: Ticket,
+    op: StorageOp,
+    result: &Result<T, StorageError>,
+    encode: impl FnOnce(&T) -> Outcome,
+) -> proto::Completion {
+    let outcome = match result {
+        Ok(value) => encode(value),
+        Err(error) => Outcome::Failed(proto::Failure { kind: op.into(), error: to_code(ERRORS, *error) }),
+    };
+    proto::Completion { ticket: ticket.0, outcome: Some(outcome) }
+}
+
+fn decode_failure(ticket: Ticket, proto::Failure { kind, error }: proto::Failure) -> Result<Completion> {
+    let error = from_code("storage error", ERRORS, error);
+    Ok(match StorageOp::try_from(kind).unwrap_or_default() {
+        StorageOp::Unspecified => return Err(unknown_code("request", kind)),
+        StorageOp::Read => Completion::Read { ticket, result: Err(error?) },
+        StorageOp::Hints => Completion::Hints { ticket, result: Err(error?) },
+        StorageOp::TreeHashes => Completion::TreeHashes { ticket, result: Err(error?) },
+        StorageOp::LeafKeys => Completion::LeafKeys { ticket, result: Err(error?) },
+        StorageOp::Page => Completion::Page { ticket, result: Err(error?) },
+        StorageOp::Occupied => Completion::Occupied { ticket, result: Err(error?) },
+        StorageOp::Apply => Completion::Applied { ticket, result: Err(error?) },
+        StorageOp::Summaries => Completion::Names { ticket, result: Err(error?) },
+        StorageOp::Save => Completion::Saved { ticket, result: Err(error?) },
+        StorageOp::Scan => Completion::Found { ticket, result: Err(error?) },
+    })
+}
+
+fn encode_update(result: &Result<Change, UpdateError>) -> Outcome {
+    match result {
+        Ok(change) => Outcome::Applied(change.into()),
+        Err(UpdateError::NotFound) => Outcome::Refused(proto::UpdateError::NotFound.into()),
+        Err(UpdateError::MovedOn) => Outcome::Refused(proto::UpdateError::MovedOn.into()),
+        Err(UpdateError::Spent) => Outcome::Refused(proto::UpdateError::Spent.into()),
+        Err(UpdateError::Mutation(refusal)) => Outcome::NotChanged(refusal.into()),
+        Err(UpdateError::SiblingsTooLarge { bytes }) => Outcome::SiblingsTooLarge(*bytes),
+    }
+}
+
+impl From<&Change> for proto::StateChange {
+    fn from(Change { siblings, dot, newly_owed: new_hints }: &Change) -> Self {
+        Self {
+            siblings: Some(siblings.into()),
+            dot: dot.as_ref().map(Into::into),
+            new_hints: encode_nodes(new_hints),
+        }
+    }
+}
+
+impl TryFrom<proto::StateChange> for Change {
+    type Error = DecodeError;
+    fn try_from(proto::StateChange { siblings, dot, new_hints }: proto::StateChange) -> Result<Self> {
+        Ok(Self {
+            siblings: required("applied.siblings", siblings)?,
+            dot: optional(dot)?,
+            newly_owed: new_hints.into_iter().map(NodeId).collect(),
+        })
+    }
+}
+
+impl From<&(Key, Siblings)> for proto::KeyedRecord {
+    fn from((key, siblings): &(Key, Siblings)) -> Self {
+        Self { key: Some(key.into()), siblings: Some(siblings.into()) }
+    }
+}
+
+impl TryFrom<proto::KeyedRecord> for (Key, Siblings) {
+    type Error = DecodeError;
+    fn try_from(proto::KeyedRecord { key, siblings }: proto::KeyedRecord) -> Result<Self> {
+        Ok((required("record.key", key)?, required("record.siblings", siblings)?))
+    }
+}
+
+impl From<&RecordSummary> for proto::RecordSummary {
+    fn from(&RecordSummary { digest, is_owed: has_hint }: &RecordSummary) -> Self {
+        let (digest_high, digest_low) = digest.map(|digest| to_halves(digest.0)).unzip();
+        Self { digest_high, digest_low, has_hint }
+    }
+}
+
+impl From<proto::RecordSummary> for RecordSummary {
+    fn from(proto::RecordSummary { digest_high, digest_low, has_hint }: proto::RecordSummary) -> Self {
+        let digest = digest_high.zip(digest_low).map(|(high, low)| Digest(from_halves(high, low)));
+        Self { digest, is_owed: has_hint }
+    }
+}
+
+fn encode_partitions(partitions: &[Partition]) -> proto::Partitions {
+    proto::Partitions { partitions: partitions.iter().map(|partition| partition.0).collect() }
+}
+
+fn decode_partitions(proto::Partitions { partitions }: proto::Partitions) -> Vec<Partition> {
+    partitions.into_iter().map(Partition).collect()
+}
+
+fn decode_hashes(halves: &[u64]) -> Result<Vec<TreeHash>> {
     match halves.as_chunks::<2>() {
         (pairs, []) => Ok(pairs.iter().map(|&[high, low]| TreeHash(from_halves(high, low))).collect()),
         _ => Err(out_of_range("halves of hashes", halves.len())),

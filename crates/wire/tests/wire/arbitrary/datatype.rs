@@ -84,7 +84,7 @@ fn hll(g: &mut Gen) -> Hll {
     if any(g) {
         registers.fill(3);
     }
-    Hll::from_registers(registers).expect("within the bounds")
+    Hll::from_registers(registers).expect("the registers are valid")
 }
 
 fn deferred(g: &mut Gen) -> DeferredRemovals {
@@ -103,7 +103,7 @@ fn removal(g: &mut Gen) -> Removal {
 
 fn field(g: &mut Gen) -> Field {
     let kinds = [FieldKind::Counter, FieldKind::Register, FieldKind::Map, FieldKind::Flag, FieldKind::Set];
-    Field { name: bytes(g), kind: *g.choose(&kinds).expect("not empty") }
+    Field { name: bytes(g), kind: *g.choose(&kinds).expect("the list is not empty") }
 }
 
 pub fn mutation(g: &mut Gen) -> Mutation {

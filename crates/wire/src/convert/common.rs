@@ -1,0 +1,107 @@
+use bytes::Bytes;
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Dot, VersionVector};
+use cartwheel_core::{Key, Quorum};
+
+use super::{Result, decode_list, encode_all, narrow, out_of_range};
+use crate::error::DecodeError;
+use crate::key::check_parts;
+use crate::proto;
+
+impl From<&Key> for proto::Key {
+    fn from(key: &Key) -> Self {
+        let bucket_type = (key.bucket_type() != Key::DEFAULT_TYPE).then(|| key.bucket_type());
+        // One buffer for all names takes fewer allocations.
+        let mut names = Bytes::from([bucket_type.unwrap_or_default(), key.bucket(), key.key()].concat());
+        let bucket_type = bucket_type.map(|name| names.split_to(name.len()));
+        Self { bucket_type, bucket: names.split_to(key.bucket().len()), key: names }
+    }
+}
+
+impl TryFrom<proto::Key> for Key {
+    type Error = DecodeError;
+    fn try_from(proto::Key { bucket_type, bucket, key }: proto::Key) -> Result<Self> {
+        let bucket_type = bucket_type.as_deref().unwrap_or(Self::DEFAULT_TYPE);
+        check_parts([bucket_type, &bucket, &key])?;
+        Ok(Self::typed(bucket_type, &bucket, &key))
+    }
+}
+
+impl From<&Dot> for proto::Dot {
+    fn from(&Dot { actor: Actor { node, store, boot, sequence }, counter }: &Dot) -> Self {
+        Self { node: node.0, store: store.0, boot, sequence, counter }
+    }
+}
+
+impl TryFrom<proto::Dot> for Dot {
+    type Error = DecodeError;
+    fn try_from(proto::Dot { node, store, boot, sequence, counter }: proto::Dot) -> Result<Self> {
+        if counter == 0 {
+            return Err(DecodeError::ZeroCounter);
+        }
+        if counter > Self::COUNTER_MAX {
+            return Err(out_of_range("counter of a dot", counter));
+        }
+        Ok(Self { actor: Actor { node: NodeId(node), store: StoreId(store), boot, sequence }, counter })
+    }
+}
+
+impl From<&VersionVector> for proto::VersionVector {
+    fn from(vector: &VersionVector) -> Self {
+        Self { dots: encode_all(vector.entries()), latest: vector.latest().0 }
+    }
+}
+
+impl TryFrom<proto::VersionVector> for VersionVector {
+    type Error = DecodeError;
+    fn try_from(proto::VersionVector { dots, latest }: proto::VersionVector) -> Result<Self> {
+        let mut dots: Vec<Dot> = decode_list("entries of a past", dots, Dot::try_from)?;
+        // In a sorted vector, each insertion is an append. The sender can choose any order, so sort the dots first.
+        dots.sort_unstable();
+        Ok(dots.into_iter().collect::<Self>().with_latest(WallTime(latest)))
+    }
+}
+
+impl From<&Context> for proto::VersionVector {
+    fn from(Context(past): &Context) -> Self {
+        past.into()
+    }
+}
+
+impl TryFrom<proto::VersionVector> for Context {
+    type Error = DecodeError;
+    fn try_from(past: proto::VersionVector) -> Result<Self> {
+        past.try_into().map(Self)
+    }
+}
+
+// Riak uses these numbers for the quorums that have names.
+const ONE: u32 = u32::MAX - 1;
+const MAJORITY: u32 = u32::MAX - 2;
+const ALL: u32 = u32::MAX - 3;
+const DEFAULT: u32 = u32::MAX - 4;
+
+pub fn encode_quorum(quorum: Quorum) -> u32 {
+    match quorum {
+        Quorum::One => ONE,
+        Quorum::Majority => MAJORITY,
+        Quorum::All => ALL,
+        Quorum::Default => DEFAULT,
+        Quorum::Count(count) => count.into(),
+    }
+}
+
+pub fn decode_quorum(field: &'static str, number: u32) -> Result<Quorum> {
+    Ok(match number {
+        ONE => Quorum::One,
+        MAJORITY => Quorum::Majority,
+        ALL => Quorum::All,
+        DEFAULT => Quorum::Default,
+        count => Quorum::Count(narrow(field, count)?),
+    })
+}
+
+pub fn optional_quorum(field: &'static str, number: Option<u32>) -> Result<Option<Quorum>> {
+    number.map(|number| decode_quorum(field, number)).transpose()
+}

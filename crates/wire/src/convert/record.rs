@@ -1,0 +1,101 @@
+use std::sync::Arc;
+
+use cartwheel_core::id::RequestId;
+use cartwheel_core::replica::Record;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Expiry, Siblings, Value, Version, VersionVector};
+
+use super::{
+    Result, choice, decode_list, decode_nodes, encode_all, encode_nodes, from_halves, optional, required,
+    to_halves,
+};
+use crate::error::DecodeError;
+use crate::proto::{self, version};
+
+impl From<&Record> for proto::Record {
+    fn from(Record { siblings, last_dot, hints }: &Record) -> Self {
+        Self {
+            siblings: Some(siblings.into()),
+            last_dot: last_dot.as_ref().map(Into::into),
+            hints: encode_nodes(hints),
+        }
+    }
+}
+
+impl TryFrom<proto::Record> for Record {
+    type Error = DecodeError;
+    fn try_from(proto::Record { siblings, last_dot, hints }: proto::Record) -> Result<Self> {
+        let (siblings, last_dot) = (required("record.siblings", siblings)?, optional(last_dot)?);
+        let mut hints = decode_nodes(hints)?;
+        hints.sort_unstable();
+        hints.dedup();
+        Ok(Self { siblings, last_dot, hints })
+    }
+}
+
+impl From<&Siblings> for proto::VersionList {
+    fn from(siblings: &Siblings) -> Self {
+        encode_all(siblings.versions())
+    }
+}
+
+impl TryFrom<proto::VersionList> for Siblings {
+    type Error = DecodeError;
+    fn try_from(versions: proto::VersionList) -> Result<Self> {
+        decode_list("siblings", versions, Version::try_from).map(Self::from_versions)
+    }
+}
+
+impl From<&Version> for proto::Version {
+    fn from(Version { dot, past, request, written_at, value, expiry }: &Version) -> Self {
+        let (request_high, request_low) = to_halves(request.0);
+        let value = match value {
+            Value::Data(data) => version::Value::Data(data.clone()),
+            Value::Tombstone => version::Value::Tombstone(()),
+            Value::DataType(value) => version::Value::DataType(value.as_ref().into()),
+        };
+        Self {
+            dot: Some(dot.into()),
+            past: Some(past.into()),
+            request_high,
+            request_low,
+            written_at: written_at.0,
+            value: Some(value),
+            expiry: encode_expiry(*expiry),
+        }
+    }
+}
+
+impl TryFrom<proto::Version> for Version {
+    type Error = DecodeError;
+    fn try_from(version: proto::Version) -> Result<Self> {
+        let proto::Version { dot, past, request_high, request_low, written_at, value, expiry } = version;
+        let dot = required("version.dot", dot)?;
+        let past: VersionVector = required("version.past", past)?;
+        let value = match choice("version.value", value)? {
+            version::Value::Data(data) => Value::Data(data),
+            version::Value::Tombstone(()) => Value::Tombstone,
+            version::Value::DataType(value) => Value::DataType(Arc::new(value.try_into()?)),
+        };
+        if past.contains(dot) {
+            return Err(DecodeError::OwnPast(dot));
+        }
+        let request = RequestId(from_halves(request_high, request_low));
+        Ok(Self {
+            dot,
+            past,
+            request,
+            written_at: WallTime(written_at),
+            value,
+            expiry: decode_expiry(expiry),
+        })
+    }
+}
+
+pub fn encode_expiry(expiry: Expiry) -> Option<u64> {
+    expiry.time().map(|time| time.0)
+}
+
+pub fn decode_expiry(time: Option<u64>) -> Expiry {
+    time.map_or(Expiry::NEVER, |time| Expiry(WallTime(time)))
+}
