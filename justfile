@@ -82,6 +82,10 @@ museum:
 digests:
     cargo run --release -- fuzz --seeds 0..500 --digests > ci/digests.txt
 
+# Generate the Rust code of crates/wire/proto again.
+protos:
+    cargo run --locked --manifest-path ci/protos/Cargo.toml
+
 # Draw the figures of the docs again.
 figures:
     ci/figures.sh

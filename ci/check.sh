@@ -15,6 +15,9 @@ RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 # So are the fuzz targets. They are only built here, so that they stay usable. The tests run their corpus.
 (cd fuzz && cargo fmt --check && cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
 
+# The test of this generator fails if the code of a .proto file is out of date.
+(cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
+
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet
 # A package does not contain files from outside of its crate, except through links.
