@@ -36,7 +36,7 @@ else
 fi
 core=crates/core/src
 case $what in
-  protocol) chosen=(-f "$core/coordinator/quorum.rs" -f "$core/version/siblings.rs" -f "$core/replica/{hint_delivery,handoff,reap}.rs") ;;
+  protocol) chosen=(-f "$core/coordinator/quorum.rs" -f "$core/version/siblings.rs" -f "$core/replica/{hint_delivery,ownership_handoff,reap}.rs") ;;
   claim) chosen=(-f "$core/ring/claim.rs") ;;
 esac
 options=("$@")
@@ -79,11 +79,11 @@ if [ "$what" = claim ]; then
   pass unit cartwheel-core --lib -- -- ring::
 else
   # These tests are slow, and are about other code.
-  slow=(ring::claim membership:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
+  slow=(ring::claim membership:: bucket:: anti_entropy::tree coordinator::listings deferred_removes over_all_its_starts)
   pass unit cartwheel-core --lib "$unoptimised" -- -- "${slow[@]/#/--skip=}"
   pass stories cartwheel-core --test=stories "$unoptimised"
 fi
-pass smoke cartwheel-sim --test=smoke
+pass smoke cartwheel-sim --test=sim -- -- smoke::
 
 echo "== result"
 outcome() { cat "$work"/pass-*/mutants.out/"$1".txt | { grep "^$2:" || true; } | sort -u; }

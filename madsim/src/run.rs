@@ -79,7 +79,7 @@ async fn simulate(plan: Plan, sabotage: Option<PlantedBug>, data: &Path) -> Outc
     inject_faults(&mut cluster, &plan).await;
     shop.close();
     for visit in visits {
-        visit.await.expect("nobody stops the clients");
+        visit.await.expect("the clients' task is not cancelled");
     }
     trace.tell("the faults are over");
     let shopper = Shopper::new(&shop, plan.seed, plan.clients as u32);
@@ -116,7 +116,7 @@ async fn inject_faults(cluster: &mut Cluster, plan: &Plan) {
     for (at, strikes, kind) in agenda {
         tokio::time::sleep(at - now).await;
         now = at;
-        if strikes { cluster.strike(&kind) } else { cluster.mend(&kind) }
+        if strikes { cluster.strike(&kind) } else { cluster.heal(&kind) }
     }
     tokio::time::sleep(plan.load.saturating_sub(now)).await;
 }

@@ -6,16 +6,16 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::Config;
+use cartwheel_core::bucket::{Datatype, EffectiveProps};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Datatype, EffectiveProps};
 use cartwheel_core::ring::Ring;
 use cartwheel_riak::http::{Call, Defaults, PropsVerb, request_id};
 use cartwheel_riak::pb::{self, Request};
 use http::request::Parts;
 
-use crate::frame;
-use crate::handshake::{Credentials, HELLO_BYTES_MAX};
-use crate::reload::FileContent;
+use crate::config::reload::FileContent;
+use crate::peers::frame;
+use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX};
 use crate::tls::Proof;
 
 /// The name of a corpus, and the function that processes each of its files.
@@ -54,9 +54,12 @@ pub fn hello(bytes: &[u8]) {
     let mut sent = Vec::new();
     let result = pin!(credentials.answer(&Proof::NoTls, &mut reader, &mut sent));
     let result = result.poll(&mut Context::from_waker(Waker::noop()));
-    let Poll::Ready(result) = result else { panic!("all bytes are there, and it waits") };
+    let Poll::Ready(result) = result else { panic!("the read is pending although all bytes have arrived") };
     if let Ok(caller) = result {
-        assert!(!caller.name.is_empty() && caller.name != "n2", "nobody calls itself");
+        assert!(
+            !caller.name.is_empty() && caller.name != "n2",
+            "a peer has a name, and not that of this node"
+        );
     }
 }
 
@@ -105,7 +108,7 @@ pub fn pb(bytes: &[u8]) {
         let request = match Request::read(frame) {
             Ok(request) => request,
             Err(refusal) => {
-                assert_eq!(refusal.message().errcode, 0, "as Riak has it");
+                assert_eq!(refusal.message().errcode, 0, "the error code is 0, as in Riak");
                 continue;
             }
         };

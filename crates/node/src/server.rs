@@ -2,6 +2,8 @@
 //! the node's outputs.
 
 mod admin;
+pub(crate) mod events;
+pub(crate) mod flight;
 mod inquiries;
 mod listings;
 mod own_props;
@@ -13,8 +15,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId, RequestId};
-use cartwheel_core::membership::{Bucket, Metadata, NotReadyReason};
+use cartwheel_core::membership::{Metadata, NotReadyReason};
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
@@ -25,30 +28,30 @@ use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::StoreHandle;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::cluster::{AdminError, ClusterReport};
-use crate::contact::Addresses;
-use crate::counters::CounterHistory;
-use crate::current_n::CurrentN;
-use crate::data::PropsLine;
-use crate::events::EventLog;
-use crate::flight::Flight;
-use crate::inquiry::Directory;
+use self::events::EventLog;
+use self::flight::Flight;
+use crate::admin::cluster::{AdminError, ClusterReport};
+use crate::admin::data::PropsLine;
+use crate::admin::replicas::KeyPlace;
+use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
+use crate::admin::types::TypeReport;
+use crate::clients::current_n::CurrentN;
+use crate::lifecycle::start::RunError;
+use crate::lifecycle::stop::StopSignal;
+use crate::metrics::counters::CounterHistory;
+use crate::metrics::rejections::RejectionReport;
+use crate::metrics::slow_requests::SlowRequests;
 use crate::metrics::{Operation, outcome};
-use crate::peer_listener::PeerInput;
 use crate::peers::Peers;
+use crate::peers::contact::Addresses;
+use crate::peers::inquiry::Directory;
+use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
-use crate::rejections::RejectionReport;
-use crate::replicas::KeyPlace;
-use crate::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::runtime::{Alarm, Clock};
 use crate::security::SharedPolicy;
-use crate::slow_requests::SlowRequests;
-use crate::start::RunError;
-use crate::stop::StopSignal;
-use crate::types::TypeReport;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
-pub(crate) use listings::{ListingRequest, PartSender};
+pub(crate) use listings::{ListingCall, PartSender};
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
 const BATCH_MAX: usize = 256;
@@ -92,7 +95,7 @@ pub(crate) enum NodeRequest {
     Metadata(oneshot::Sender<Metadata>),
     Types(oneshot::Sender<Vec<TypeReport>>),
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
-    List(ListingRequest),
+    List(ListingCall),
 }
 
 pub(crate) struct Inputs {

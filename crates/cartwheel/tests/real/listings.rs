@@ -28,7 +28,7 @@ fn names(numbers: impl Iterator<Item = usize>) -> BTreeSet<String> {
 
 fn put_with_index_entries(number: usize) -> RpbPutReq {
     let mut put = put("many", &name(number), "a value");
-    let number = i64::try_from(number).expect("small") - 100;
+    let number = i64::try_from(number).expect("the number fits") - 100;
     put.content.indexes = vec![
         RpbPair::new(b"n_int", number.to_string().as_bytes()),
         RpbPair::new(b"half_bin", if number % 2 == 0 { b"even" } else { b"odd" }),
@@ -52,23 +52,9 @@ fn write_all(to: SocketAddr, puts: impl Iterator<Item = RpbPutReq>) {
 /// The body must be chunked.
 fn objects(response: &Response) -> Vec<Value> {
     assert_eq!(response.header("transfer-encoding"), Some("chunked"));
-    let (mut rest, mut body) = (response.body.as_bytes(), Vec::new());
-    loop {
-        let end = rest.windows(2).position(|pair| pair == b"\r\n").expect("a chunk's length");
-        let length = std::str::from_utf8(&rest[..end]).expect("text");
-        let length = usize::from_str_radix(length, 16).expect("a number");
-        if length == 0 {
-            // The objects are not nested, and the text between them contains no braces.
-            let json = |part: &str| {
-                let begin = part.find('{')?;
-                Some(serde_json::from_str(&part[begin..]).expect("JSON"))
-            };
-            let text = String::from_utf8(body).expect("text");
-            return text.split_inclusive('}').filter_map(json).collect();
-        }
-        body.extend_from_slice(&rest[end + 2..end + 2 + length]);
-        rest = &rest[end + 2 + length + 2..];
-    }
+    // The objects are not nested, and the text between them contains no braces.
+    let json = |part: &str| Some(serde_json::from_str(&part[part.find('{')?..]).expect("JSON"));
+    response.body.split_inclusive('}').filter_map(json).collect()
 }
 
 fn texts(value: &Value) -> Vec<String> {
@@ -87,7 +73,7 @@ fn keys_at(to: SocketAddr, path: &str) -> Result<BTreeSet<String>, String> {
     match body.get("keys") {
         Some(keys) => {
             let (all, distinct) = (texts(keys), texts(keys).into_iter().collect::<BTreeSet<_>>());
-            assert_eq!(all.len(), distinct.len(), "each once");
+            assert_eq!(all.len(), distinct.len(), "the listing has no duplicates");
             Ok(distinct)
         }
         None => Err(body.to_string()),
@@ -170,7 +156,11 @@ fn thousands_of_keys_are_listed_by_every_node_even_if_others_are_down() {
     cluster.wait_until_drained();
     cluster.nodes[0].kill();
     cluster.nodes[2].kill();
-    assert_eq!(keys_at(cluster.http(1), "/buckets/many/keys?keys=true"), Ok(more), "its own copy is whole");
+    assert_eq!(
+        keys_at(cluster.http(1), "/buckets/many/keys?keys=true"),
+        Ok(more),
+        "the node lists all keys from its own copy"
+    );
 }
 
 fn query(index: &'static str, min: &'static str, max: &'static str) -> RpbIndexReq {

@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use super::policy::{Grantee, Method, Policy, Scope, Source, User};
 use super::shared::ALL;
+use crate::config::reload::FileContent;
 use crate::config::with_line;
-use crate::reload::FileContent;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -163,7 +163,7 @@ fn parse_grantee(name: String, key: &str, known: impl FnOnce(&str) -> bool) -> R
 
 #[cfg(test)]
 mod tests {
-    use cartwheel_core::membership::Bucket;
+    use cartwheel_core::bucket::Bucket;
 
     use super::super::policy::Permission;
     use super::*;

@@ -17,14 +17,14 @@ use tokio::sync::{Semaphore, mpsc, watch};
 
 use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
-use crate::client_api::{BodyLimits, ClientApi};
-use crate::client_connection::ClientConnection;
+use crate::clients::api::{BodyLimits, ClientApi};
+use crate::clients::connection::ClientConnection;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::http::serve_connection;
+use crate::lifecycle::stop::StopSignal;
 use crate::metrics::Metrics;
-use crate::rejections::Rejections;
+use crate::metrics::rejections::Rejections;
 use crate::server::{ClientCall, NodeRequest};
-use crate::stop::StopSignal;
 use crate::tls::{Certificates, Proof, Transport};
 
 /// The size of the buffer between client and node. It is large enough for all messages of the tests, so that neither
@@ -65,7 +65,7 @@ impl Node {
             inspector: store.inspector(),
             damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
-            defaults: crate::current_n::CurrentN::new(3),
+            defaults: crate::clients::current_n::CurrentN::new(3),
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(),
@@ -135,7 +135,7 @@ async fn exchange(api: &Arc<ClientApi>, head: &str, user: Option<&str>, body: &s
          content-length: {}\r\n\r\n{body}",
         body.len()
     );
-    client.write_all(request.as_bytes()).await.expect("room");
+    client.write_all(request.as_bytes()).await.expect("the write succeeds");
     let mut answer = Vec::new();
     client.read_to_end(&mut answer).await.expect("an answer");
     drop(client);
@@ -178,9 +178,9 @@ pub struct PbClient {
 impl PbClient {
     /// Sends a message, and returns the first message of the response.
     pub async fn send(&mut self, code: u8, body: &[u8]) -> Frame {
-        let length = u32::try_from(body.len() + 1).expect("short");
+        let length = u32::try_from(body.len() + 1).expect("the length is within the limit");
         let message = [&length.to_be_bytes(), [code].as_slice(), body].concat();
-        self.stream.write_all(&message).await.expect("room");
+        self.stream.write_all(&message).await.expect("the write succeeds");
         self.next().await.expect("an answer")
     }
 

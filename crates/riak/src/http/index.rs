@@ -1,8 +1,8 @@
 //! Handles queries of secondary indexes: `/buckets/B/index/FIELD/V1[/V2]`.
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Listing};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
@@ -91,13 +91,13 @@ impl Index {
     }
 
     /// Creates the response for a query that failed before the response began.
-    pub fn failed(&self, error: &CoverageError) -> Response {
+    pub fn failed(&self, error: &ListingError) -> Response {
         let response = match error {
-            CoverageError::NoType => {
+            ListingError::NoType => {
                 let bucket_type = String::from_utf8_lossy(&self.bucket.bucket_type).into_owned();
                 response::refused(&Refusal::UnknownType(bucket_type))
             }
-            CoverageError::Timeout => response::refused(&Refusal::TimedOut),
+            ListingError::Timeout => response::refused(&Refusal::TimedOut),
             error => response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{}\n", index::reason(error))),
         };
         with(response, response::ERROR, error.to_string().as_bytes())
@@ -117,7 +117,7 @@ impl Index {
         part(boundary, &json!({ "continuation": continuation }))
     }
 
-    pub fn error_part(&self, boundary: &str, error: &CoverageError) -> Bytes {
+    pub fn error_part(&self, boundary: &str, error: &ListingError) -> Bytes {
         part(boundary, &json!({ "error": index::reason(error) }))
     }
 
@@ -163,7 +163,7 @@ mod tests {
     }
 
     fn refusal_text(target: &str) -> String {
-        index(target).expect_err("it makes no sense").to_string()
+        index(target).expect_err("the request is invalid").to_string()
     }
 
     fn entry(number: &str, key: &str) -> Entry {
@@ -175,7 +175,7 @@ mod tests {
     fn responses_match_riaks() {
         let entries = [entry("-1", "a"), entry("5", "b")];
         let body = |target: &str| {
-            let response = index(target).expect("understood").whole(&entries);
+            let response = index(target).expect("the request is valid").whole(&entries);
             String::from_utf8(response.body().to_vec()).expect("text")
         };
         assert_eq!(body("/buckets/x/index/n_int/-1/9"), "{\"keys\":[\"a\",\"b\"]}");
@@ -190,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_streamed_response_matches_riaks() {
-        let streamed = index("/buckets/x1/index/b_bin/a/z?stream=true").expect("understood");
+        let streamed = index("/buckets/x1/index/b_bin/a/z?stream=true").expect("the request is valid");
         let entries =
             [Entry { term: "aa".into(), key: "i2".into() }, Entry { term: "bb".into(), key: "i2".into() }];
         let body = [streamed.part("B", entries.iter()), streamed.end("B")].concat();
@@ -207,15 +207,16 @@ mod tests {
         let continuation = index::continuation(&last);
         assert!(continuation.contains('+'), "{continuation}");
         for text in [continuation.replace('+', "%2B"), continuation] {
-            let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}")).expect("understood");
+            let next = index(&format!("/buckets/x/index/f_bin/a/b?continuation={text}"))
+                .expect("the request is valid");
             assert_eq!(next.listing.after.as_ref(), Some(&last), "{text}");
         }
     }
 
     #[test]
     fn a_pattern_keeps_its_bytes() {
-        let index =
-            index("/buckets/b/index/f_bin/a/z?x&term%5Fregex=M%FC+%2B=&term_regex=b").expect("understood");
+        let index = index("/buckets/b/index/f_bin/a/z?x&term%5Fregex=M%FC+%2B=&term_regex=b")
+            .expect("the request is valid");
         assert_eq!(index.term_regex.as_deref(), Some(&b"M\xfc +="[..]));
     }
 

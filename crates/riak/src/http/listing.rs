@@ -9,8 +9,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{CoverageError, Entry, Listing, Query as CoreQuery, Span};
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
+use cartwheel_core::listing::{Entry, Listing, ListingError, Query as CoreQuery, Span};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
@@ -113,22 +113,22 @@ impl ListRequest {
     }
 
     /// Encodes an error, as the whole body or at its end.
-    pub fn error(&self, error: &CoverageError) -> Bytes {
+    pub fn error(&self, error: &ListingError) -> Bytes {
         json!({ "error": index::reason(error) }).to_string().into()
     }
 
     /// Returns the response to an error that is not reported in the body of the listing. `None`: the caller must use
     /// [`error`](Self::error).
-    pub fn refusal(&self, error: &CoverageError) -> Option<Response> {
+    pub fn refusal(&self, error: &ListingError) -> Option<Response> {
         match error {
             // For an unknown bucket type, Riak responds with its general page for unknown paths.
-            CoverageError::NoType => Some(response::vary_encoding(response::no_such_page())),
+            ListingError::NoType => Some(response::vary_encoding(response::no_such_page())),
             // This node has not started the listing, but another one can.
-            CoverageError::NotAMember | CoverageError::Overloaded { .. } => {
+            ListingError::NotAMember | ListingError::Overloaded { .. } => {
                 let response = response::text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n"));
                 Some(with(response, response::ERROR, error.to_string().as_bytes()))
             }
-            CoverageError::Uncovered { .. } | CoverageError::Timeout => None,
+            ListingError::Uncovered { .. } | ListingError::Timeout => None,
         }
     }
 }
@@ -158,24 +158,24 @@ mod tests {
 
     #[test]
     fn the_path_and_the_query_determine_the_listing() {
-        let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("understood");
+        let keys = list("/types/t/buckets/b%2Fc/keys?keys=stream&timeout=5").expect("the request is valid");
         let bucket = Bucket { bucket_type: b"t".to_vec(), name: b"b/c".to_vec() };
         assert_eq!((&keys.target, keys.form), (&ListTarget::Keys(bucket), ResponseForm::Stream));
         assert_eq!(keys.listing().timeout, Some(Duration::from_millis(5)));
-        let buckets = list("/buckets?buckets=true").expect("understood");
+        let buckets = list("/buckets?buckets=true").expect("the request is valid");
         assert_eq!(&buckets.target, &ListTarget::Buckets(b"default".to_vec()));
         assert_eq!(buckets.form, ResponseForm::Whole);
-        assert_eq!(list("/buckets/b/keys").expect("understood").form, ResponseForm::Nothing);
+        assert_eq!(list("/buckets/b/keys").expect("the request is valid").form, ResponseForm::Nothing);
         assert_eq!(list("/buckets/b/keys?keys=true&timeout=x"), Err(Refusal::Timeout("x".to_owned())));
-        let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("understood");
+        let expired = list("/buckets/b/keys?keys=true&timeout=0").expect("the request is valid");
         assert_eq!(expired.listing().timeout, Some(Duration::ZERO));
     }
 
     #[test]
     fn the_older_paths_list_the_same_with_properties_unless_they_are_unwanted() {
-        let keys = list("/buckets/b/keys?keys=stream").expect("understood");
+        let keys = list("/buckets/b/keys?keys=stream").expect("the request is valid");
         assert_eq!(list("/riak/b?keys=stream&props=false"), Ok(keys.clone()));
-        let with_props = list("/riak/b?keys=stream").expect("understood");
+        let with_props = list("/riak/b?keys=stream").expect("the request is valid");
         assert_eq!((&with_props.target, with_props.form), (&keys.target, ResponseForm::Stream));
         assert!(with_props.props.is_some());
         assert_eq!(list("/riak?buckets=true"), list("/buckets?buckets=true"));
@@ -184,20 +184,20 @@ mod tests {
 
     #[test]
     fn names_are_encoded_as_json_and_errors_have_riaks_texts() {
-        let keys = list("/buckets/b/keys?keys=true").expect("understood");
+        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
         let entry = |key: &'static [u8]| Entry { term: Bytes::new(), key: Bytes::from_static(key) };
         let entries = [entry(b"a\"b"), entry(b"\xff")];
         assert_eq!(keys.names(entries.iter()), "{\"keys\":[\"a\\\"b\",\"\u{fffd}\"]}");
-        assert_eq!(keys.error(&CoverageError::Timeout), "{\"error\":\"timeout\"}");
+        assert_eq!(keys.error(&ListingError::Timeout), "{\"error\":\"timeout\"}");
         assert_eq!(keys.nothing().body(), "{}");
     }
 
     #[test]
     fn a_node_that_has_not_started_a_listing_responds_with_an_error() {
-        let keys = list("/buckets/b/keys?keys=true").expect("understood");
+        let keys = list("/buckets/b/keys?keys=true").expect("the request is valid");
         let status = |error| keys.refusal(&error).map(|response| response.status().as_u16());
-        assert_eq!(status(CoverageError::NotAMember), Some(503));
-        assert_eq!(status(CoverageError::Overloaded { limit: 128 }), Some(503));
-        assert_eq!(status(CoverageError::Timeout), None, "Riak's status is 200");
+        assert_eq!(status(ListingError::NotAMember), Some(503));
+        assert_eq!(status(ListingError::Overloaded { limit: 128 }), Some(503));
+        assert_eq!(status(ListingError::Timeout), None, "Riak's status is 200");
     }
 }

@@ -4,8 +4,8 @@ pub mod application;
 pub(super) mod calls;
 pub(super) mod listings;
 
-use cartwheel_core::coverage::{CoverageOp, CoverageRequest};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{ListingOp, ListingRequest};
 use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
 
 use self::calls::{Call, call_expires_ns};
@@ -219,7 +219,7 @@ impl Simulator<'_> {
     /// Does nothing if the node has restarted.
     pub fn continue_listing(&mut self, node: NodeIndex, start: u32, call: CallId) {
         if self.nodes[node].starts == start {
-            self.handle(node, Input::Coverage(CoverageRequest { call, op: CoverageOp::Next }));
+            self.handle(node, Input::Coverage(ListingRequest { call, op: ListingOp::Next }));
         }
     }
 

@@ -4,7 +4,8 @@ mod membership;
 mod plans;
 pub(super) mod settings;
 
-use cartwheel_core::membership::{Change, Departure, Props};
+use cartwheel_core::bucket::Props;
+use cartwheel_core::membership::{Change, Departure};
 use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Input};
 
 use self::membership::MembershipTask;

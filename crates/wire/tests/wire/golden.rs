@@ -7,12 +7,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{Leaf, TreeHash, TreeNode};
-use cartwheel_core::coverage::{CoverageMessage, Entry, EntryPage, Query, Refusal, Scan, Span};
+use cartwheel_core::bucket::{Bucket, BucketType, Datatype, Props};
 use cartwheel_core::datatype::{Count, Counter, DataType, DeferredRemovals, RecentRequest, Set, State};
 use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::listing::{Entry, EntryPage, ListingMessage, Query, Refusal, Scan, Span};
 use cartwheel_core::membership::{
-    Bucket, BucketType, Change, Cluster, ClusterDigest, Contact, Datatype, Departure, LastBoot, Member,
-    MemberStatus, MetadataValue, Progress, Props, Register, Share,
+    Change, Cluster, ClusterDigest, Contact, Departure, LastBoot, Member, MemberStatus, MetadataValue,
+    Progress, Register, Share,
 };
 use cartwheel_core::message::{
     AntiEntropyMessage, ForwardMessage, LivenessMessage, MembershipMessage, Message, ReapMessage,
@@ -78,7 +79,7 @@ const SIBLINGS: &str = concat!(
 fn a_record() {
     let record =
         Record { siblings: siblings(), last_dot: Some(dot(1, 2)), hints: vec![NodeId(7), NodeId(8)] };
-    let bytes = encode_record(&record).expect("within the limits");
+    let bytes = encode_record(&record).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),
         format!(
@@ -238,7 +239,7 @@ fn forward_messages() {
 #[test]
 fn anti_entropy_messages() {
     let (op, partition) = (OpId(5), Partition(7));
-    let node = TreeNode::new(1, 2).expect("within its level");
+    let node = TreeNode::new(1, 2).expect("the index exists on its level");
     let compare =
         AntiEntropyMessage::Compare { op, partition, nodes: vec![(node, TreeHash(0x0102 << 64 | 0x0304))] };
     assert_message(
@@ -269,7 +270,7 @@ fn liveness_messages() {
 }
 
 #[test]
-fn coverage_messages() {
+fn listing_messages() {
     let op = OpId(5);
     let entry = || Entry { term: Bytes::from_static(b"7"), key: Bytes::from_static(b"k") };
     let span = Span { from: Bytes::from_static(b"1"), to: Some(Bytes::from_static(b"9")) };
@@ -278,15 +279,15 @@ fn coverage_messages() {
     let partitions: Vec<Partition> = [0, 1, 300].map(Partition).to_vec();
     let scan = Scan::new(query, partitions.clone().into(), Some(entry()), 10);
     assert_message(
-        Message::Coverage(CoverageMessage::Ask { op, n: 3, scan: Box::new(scan) }),
+        Message::Coverage(ListingMessage::Ask { op, n: 3, scan: Box::new(scan) }),
         "4238090500000000000000122d080312171a150a0c0a01741201621a013122013912056e5f696e741a060a040000aa0222060a013712016b280a",
     );
     let found = EntryPage { entries: vec![entry()], next: Some(entry()) };
     assert_message(
-        Message::Coverage(CoverageMessage::Answer { op, result: Ok(found) }),
+        Message::Coverage(ListingMessage::Answer { op, result: Ok(found) }),
         "421d0905000000000000001a120a080a060a013712016b12060a013712016b",
     );
-    let refused = |refusal| Message::Coverage(CoverageMessage::Answer { op, result: Err(refusal) });
+    let refused = |refusal| Message::Coverage(ListingMessage::Answer { op, result: Err(refusal) });
     assert_message(refused(Refusal::NotHere(partitions)), "421109050000000000000022060a040000aa02");
     assert_message(refused(Refusal::Overloaded), "420b0905000000000000002a00");
     assert_message(refused(Refusal::StorageFailed), "420b0905000000000000003200");
@@ -335,7 +336,7 @@ const CLUSTER: &str = "0a7d0a7b090a0000000000000010031a240802110a000000000000001
 
 #[test]
 fn a_cluster_state() {
-    let bytes = encode_cluster(&cluster()).expect("within the limits");
+    let bytes = encode_cluster(&cluster()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), CLUSTER);
     assert_eq!(decode_cluster(&bytes), Ok(cluster()));
     let state = MembershipMessage::State { cluster: Arc::new(cluster()), ready: true };
@@ -351,7 +352,7 @@ fn a_ring_that_lists_all_homes() {
     let next = Some((Phase::Switching, vec![b; 8]));
     let ring = Ring::from_homes(RingEpoch(4), 8, [a, b].repeat(8), next).expect("a ring");
     let state = Cluster { members: [].into(), ring, staged: Register::default(), ..cluster() };
-    let bytes = encode_cluster(&state).expect("within the limits");
+    let bytes = encode_cluster(&state).expect("the value is within the limits");
     assert_eq!(
         hex(&bytes),
         "0a001236080412100a000000000000000b000000000000001a1000010001000100010001000100010001220c08021208010101010101010128081a021a0020032904030000000000003005"
@@ -385,7 +386,7 @@ const PROPS: &str = "3a4d0a12120563617274731801210a000000000000000a370a017412056
 
 #[test]
 fn a_cluster_state_with_properties_of_buckets() {
-    let bytes = encode_cluster(&cluster_with_props()).expect("within the limits");
+    let bytes = encode_cluster(&cluster_with_props()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), format!("{CLUSTER}{PROPS}"));
     assert_eq!(decode_cluster(&bytes), Ok(cluster_with_props()));
 }
@@ -418,7 +419,7 @@ const TYPES: &str = "424e0a360a321204686c6c731802210a0000000000000080010588010e9
 
 #[test]
 fn a_cluster_state_with_bucket_types() {
-    let bytes = encode_cluster(&cluster_with_types()).expect("within the limits");
+    let bytes = encode_cluster(&cluster_with_types()).expect("the value is within the limits");
     assert_eq!(hex(&bytes), format!("{CLUSTER}{TYPES}"));
     assert_eq!(decode_cluster(&bytes), Ok(cluster_with_types()));
 }

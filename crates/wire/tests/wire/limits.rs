@@ -2,12 +2,14 @@
 
 use bytes::Bytes;
 use cartwheel_core::anti_entropy::{LEAVES_PER_STEP, Leaf};
-use cartwheel_core::coverage::{CoverageMessage, ENTRIES_PER_PAGE_MAX, Entry, EntryPage, Query, Scan};
+use cartwheel_core::bucket::{
+    Bucket, BucketType, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props, TYPES_MAX,
+};
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::listing::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, ListingMessage, Query, Scan};
 use cartwheel_core::membership::{
-    Bucket, BucketType, Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX,
-    METADATA_NAME_BYTES_MAX, Member, OTHERS_BYTES_OF_ALL_MAX, PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX, Props,
-    Register, TYPES_MAX,
+    Change, Cluster, Contact, LastBoot, METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX,
+    Member, Register,
 };
 use cartwheel_core::message::{AntiEntropyMessage, Message, ReapMessage, ReplicaMessage};
 use cartwheel_core::replica::{REAP_BATCH_MAX, Record};
@@ -53,7 +55,7 @@ fn values_at_the_limits_are_accepted() {
         last_dot: None,
         hints: (0..NODES_MAX as u64).map(NodeId).collect(),
     };
-    let bytes = encode_record(&full).expect("at the limit");
+    let bytes = encode_record(&full).expect("a record at the limit is accepted");
     assert_eq!(decode_record(bytes.into()), Ok(full));
     let longest = Context(vector(20_000));
     assert_eq!(decode_context(&encode_context(&longest)), Ok(longest));
@@ -61,7 +63,7 @@ fn values_at_the_limits_are_accepted() {
     let key = Key::new(b"", &zeros);
     assert!(key_fits(&key));
     let bytes = encode_key(&key);
-    assert!(bytes.len() + 8 <= usize::from(u16::MAX), "the engine's longest key, behind a hint's home");
+    assert!(bytes.len() + 8 <= usize::from(u16::MAX), "the key of a hint must fit into the storage engine");
     assert_eq!(decode_key(&bytes), Ok(key));
 }
 
@@ -146,7 +148,7 @@ fn a_listing_page_has_at_most_as_many_entries_as_the_core_requests() {
     let answer = |count: usize, bytes: usize| {
         let entry = |n: usize| Entry { term: vec![b't'; bytes].into(), key: n.to_le_bytes().to_vec().into() };
         let found = EntryPage { entries: (0..count).map(entry).collect(), next: None };
-        Message::Coverage(CoverageMessage::Answer { op: OpId(1), result: Ok(found) })
+        Message::Coverage(ListingMessage::Answer { op: OpId(1), result: Ok(found) })
     };
     let full = answer(ENTRIES_PER_PAGE_MAX, 1);
     assert_eq!(decode_message(encode_message(&full)), Ok(full));
@@ -165,11 +167,15 @@ fn a_scan_can_cover_every_partition_of_the_largest_ring() {
             (0..count).map(|at| Partition(u32::try_from(at).expect("small"))).collect::<Vec<_>>();
         let query = Query::Buckets { bucket_type: "default".into() };
         let scan = Box::new(Scan::new(query, partitions.into(), None, 1));
-        Message::Coverage(CoverageMessage::Ask { op: OpId(1), n: 3, scan })
+        Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan })
     };
     let all = ask(PARTITIONS_MAX);
     let bytes = encode_message(&all);
-    assert!(bytes.len() < PARTITIONS_MAX + 100, "a byte each: {}", bytes.len());
+    assert!(
+        bytes.len() < PARTITIONS_MAX + 100,
+        "each partition must take one byte, but the message has {}",
+        bytes.len()
+    );
     assert_eq!(decode_message(bytes), Ok(all));
     let refused = decode_message(encode_message(&ask(PARTITIONS_MAX + 1)));
     assert_eq!(refused, Err(too_many("partitions", PARTITIONS_MAX)));
@@ -251,7 +257,7 @@ fn a_cluster_state_at_its_limits_is_encoded_and_decoded() {
     full.props = buckets(PROPS_BUCKETS_MAX, PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len()).props;
     full.types = types(TYPES_MAX, PROPS_NAME_BYTES_MAX - Key::DEFAULT_TYPE.len()).types;
     full.metadata = entries(METADATA_ENTRIES_MAX, METADATA_BYTES_MAX / METADATA_ENTRIES_MAX).metadata;
-    let bytes = encode_cluster(&full).expect("at the limits");
+    let bytes = encode_cluster(&full).expect("a state at the limits is accepted");
     assert!(bytes.len() < CLUSTER_BYTES_MAX / 2, "{}", bytes.len());
     assert_eq!(decode_cluster(&bytes), Ok(full));
 }
@@ -285,7 +291,7 @@ fn a_cluster_state_beyond_a_limit_is_neither_encoded_nor_decoded() {
         (one(Member { boots: copied, ..Member::default() }), "boots of one number", LIVES_MAX),
         (buckets(BUCKETS_MAX + 1, 8), "buckets with properties", BUCKETS_MAX),
         (types(4 * TYPES_MAX + 1, 8), "bucket types", 4 * TYPES_MAX),
-        (entries(4 * METADATA_ENTRIES_MAX + 1, 8), "entries kept for drivers", 4 * METADATA_ENTRIES_MAX),
+        (entries(4 * METADATA_ENTRIES_MAX + 1, 8), "metadata entries", 4 * METADATA_ENTRIES_MAX),
         (entries(1, METADATA_NAME_BYTES_MAX + 1), "bytes of an entry's name", METADATA_NAME_BYTES_MAX),
         (buckets(1, PROPS_NAME_BYTES_MAX), "bytes of a bucket's name", PROPS_NAME_BYTES_MAX),
     ] {

@@ -3,15 +3,15 @@
 //! The versions keep their dots. A dot contains the random id of its store, so those of another cluster are never mistaken for
 //! writes of this one. An import is therefore like a replica that returns: it replaces only what its writers had read.
 
-use cartwheel_core::membership::Bucket;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::version::{Policy, SIBLINGS_MAX, Siblings};
 use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 
 use super::{CALLS_MAX, no_type};
-use crate::client_api::ClientApi;
-use crate::cluster::AdminError;
-use crate::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
+use crate::admin::cluster::AdminError;
+use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
+use crate::clients::api::ClientApi;
 
 struct Incoming {
     key: Key,

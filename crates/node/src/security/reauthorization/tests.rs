@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cartwheel_core::coverage::{Entry, Part};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Entry, Part};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{RpbListKeysReq, RpbListKeysResp};
 use prost::Message;
@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 
 use super::super::in_process::{Node, Outcome, http, users};
 use super::super::policy::{Grantee, Permission, Policy, Scope};
-use crate::server::{ListingRequest, NodeRequest};
+use crate::server::{ListingCall, NodeRequest};
 
 fn part(key: &'static str, is_last: bool) -> Part {
     Part { entries: vec![Entry { term: Bytes::new(), key: key.into() }], is_last }
@@ -40,21 +40,21 @@ fn changes() -> [PolicyChange; 4] {
 async fn list(node: &mut Node, after: &Policy) {
     let mut part_sender: Option<mpsc::Sender<_>> = None;
     loop {
-        match node.node_requests.recv().await.expect("the test asks") {
-            NodeRequest::List(ListingRequest::Begin(_, id_sender, parts)) => {
-                id_sender.send(CallId(1)).expect("it waits");
-                parts.send(Ok(part("first", false))).await.expect("it waits");
+        match node.node_requests.recv().await.expect("the test sends a request") {
+            NodeRequest::List(ListingCall::Begin(_, id_sender, parts)) => {
+                id_sender.send(CallId(1)).expect("the receiver is still waiting");
+                parts.send(Ok(part("first", false))).await.expect("the receiver is still waiting");
                 part_sender = Some(parts);
             }
-            NodeRequest::List(ListingRequest::Next(_)) => {
+            NodeRequest::List(ListingCall::Next(_)) => {
                 node.set_policy(after);
-                let part_sender = part_sender.take().expect("begun");
-                part_sender.send(Ok(part("second", true))).await.expect("it waits");
+                let part_sender = part_sender.take().expect("the listing has begun");
+                part_sender.send(Ok(part("second", true))).await.expect("the receiver is still waiting");
                 return;
             }
             // The listing was cut off.
-            NodeRequest::List(ListingRequest::Cancel(_)) => {}
-            _ => panic!("nothing else is asked"),
+            NodeRequest::List(ListingCall::Cancel(_)) => {}
+            _ => panic!("unexpected request to the node"),
         }
     }
 }
@@ -102,7 +102,7 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         let response = tokio::spawn(async move {
             let request = RpbListKeysReq { bucket: "carts".into(), ..RpbListKeysReq::default() };
             let first = alice.send(code::LIST_KEYS_REQ, &request.encode_to_vec()).await;
-            (first, alice.next().await.expect("there is more"), alice)
+            (first, alice.next().await.expect("the stream has not ended"), alice)
         });
         list(&mut node, &after).await;
         let (first, second, mut alice) = response.await.expect("no panic");
@@ -114,7 +114,11 @@ async fn a_stream_of_messages_ends_when_its_user_loses_the_permission() {
         };
         assert_eq!(Outcome::over_pb(&second), expected, "{what}");
         if expected == Outcome::Unauthenticated {
-            assert_eq!(alice.next().await, None, "{what}: whoever could not come in again is shown out");
+            assert_eq!(
+                alice.next().await,
+                None,
+                "{what}: a client whose login is no longer valid is disconnected"
+            );
         }
     }
 }

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::coverage::{CoverageOp, CoverageReply, CoverageRequest, Listing, Part, Query, Span};
 use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Listing, ListingOp, ListingReply, ListingRequest, Part, Query, Span};
 
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Scenario};
@@ -54,15 +54,15 @@ impl Listings {
         call: CallId,
         node: NodeIndex,
         query: Query,
-    ) -> Option<CoverageRequest> {
+    ) -> Option<ListingRequest> {
         self.begun += 1;
         nodes[node].node.as_ref()?;
         self.running.insert(call, (node, nodes[node].starts));
         let listing = Listing { query, after: None, limit: None, timeout: None };
-        Some(CoverageRequest { call, op: CoverageOp::Begin(Box::new(listing)) })
+        Some(ListingRequest { call, op: ListingOp::Begin(Box::new(listing)) })
     }
 
-    pub fn on_reply(&mut self, agenda: &mut Agenda, meter: &mut Meter, reply: &CoverageReply) {
+    pub fn on_reply(&mut self, agenda: &mut Agenda, meter: &mut Meter, reply: &ListingReply) {
         let Some((node, start)) = self.running.get(&reply.call).copied() else { return };
         if let (Some(round), Ok(part)) = (&mut self.final_round, &reply.result)
             && round.call == Some(reply.call)

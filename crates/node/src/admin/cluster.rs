@@ -1,0 +1,638 @@
+//! Implements the cluster part of the admin API: reports for operators, and the changes that operators request. This module
+//! has no side effects.
+
+use std::collections::BTreeMap;
+use std::hash::Hash;
+
+use cartwheel_core::Node;
+use cartwheel_core::canonical::CanonicalBytes;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::{Change, Cluster, Departure, Plan, PlanError, Share};
+use cartwheel_core::ring::{Partition, Phase};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::peers::contact::Addresses;
+use crate::peers::generation::member_id;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterReport {
+    pub cluster: String,
+    /// A hexadecimal number that distinguishes two clusters with the same name. A new cluster
+    /// gets its identity soon after its founding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub identity: Option<String>,
+    pub node: String,
+    pub serves: bool,
+    pub ring: RingReport,
+    /// All current and former members, and the nodes that want to join, by name.
+    pub members: Vec<MemberReport>,
+    pub staged: Vec<ChangeReport>,
+    /// The progress of new homes that fetch partitions, in the current ring change.
+    pub transfers: TransferReport,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RingReport {
+    /// The number of changes since the founding.
+    pub epoch: u64,
+    /// A hash of the ring's content, in hexadecimal.
+    pub fingerprint: String,
+    /// The phase of the ring change: `settled`, `copying` or `switching`.
+    pub phase: String,
+    pub n: u8,
+    /// The N after the changes that are committed, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_n: Option<u8>,
+    /// The lowest `n_val` of a bucket or a bucket type, if any has its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lowest_n_val: Option<u8>,
+    /// The owner of each partition, in order.
+    pub owners: Vec<String>,
+    /// The owners after the current ring change.
+    pub next_owners: Option<Vec<String>>,
+    /// The homes of each partition, from which clients read. The first one is the owner. The list is empty in the
+    /// reports of earlier releases.
+    #[serde(default)]
+    pub homes: Vec<Vec<String>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberReport {
+    /// If this node does not know the name, it reports the member's id in hexadecimal.
+    pub name: String,
+    /// The id is in hexadecimal.
+    pub node_id: String,
+    pub peer: Option<String>,
+    pub http: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub https: Option<String>,
+    /// One of `joining`, `member`, `leaving`, `left` and `removed`.
+    pub status: String,
+    /// The share of the ring that the member should own, relative to the weights of the others.
+    pub weight: u16,
+    /// Members of one zone can fail together.
+    pub zone: String,
+    /// The member's state as seen by the reporting node: `self`, `alive`, `unheard`, `suspected`, `down`, or `-` if it is
+    /// not an active member.
+    pub seen: String,
+    pub owns: usize,
+    /// The number of partitions that the member will own after the current ring change.
+    pub owns_next: usize,
+    /// This is true if the member is known to have saved the current state of the ring.
+    pub knows_ring: bool,
+    /// This is true if the member has lost data, and has not reported yet that it has fetched everything again.
+    #[serde(default)]
+    pub recovering: bool,
+    /// The progress of this member as a new home that fetches partitions, in the current ring change.
+    pub transfers: TransferReport,
+}
+
+/// Counts the partitions that new homes have to fetch, and those that they have fetched.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransferReport {
+    pub all: usize,
+    pub done: usize,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ChangeReport {
+    pub node: String,
+    pub change: ChangeKind,
+    /// The weight that `join` or `set` assigns. The default is 1 for `join`, and the present weight for `set`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u16>,
+    /// The zone that `join` or `set` assigns. The default is no zone for `join`, and the present zone for `set`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// The name of the new node in a `replace`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub with: Option<String>,
+    /// The member in a `replace` is dead, so the new node fetches the data from the other homes.
+    #[serde(default)]
+    pub dead: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChangeKind {
+    /// A new node becomes a member.
+    Join,
+    /// A member gets another weight or zone.
+    Set,
+    /// A member hands off its data, and leaves.
+    Leave,
+    /// A new node takes over the partitions of a member.
+    Replace,
+    /// A dead member is removed for ever.
+    Remove,
+}
+
+/// The effect of a commit, before or after it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlanReport {
+    pub plan: String,
+    pub changes: Vec<ChangeReport>,
+    pub moves: Vec<MoveReport>,
+    pub balance: Vec<BalanceReport>,
+    /// The number of copies of partitions that new homes have to fetch. Each partition has N homes, and the owner is one
+    /// of them.
+    pub copies: usize,
+    /// The number of partitions whose homes are all declared dead.
+    #[serde(default)]
+    pub abandoned: usize,
+    /// The N after the commit, if that is higher than before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub n: Option<u8>,
+}
+
+/// A partition that changes its owner.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MoveReport {
+    pub partition: u32,
+    pub from: String,
+    pub to: String,
+}
+
+/// The number of partitions that a node owns, before and after a plan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BalanceReport {
+    pub node: String,
+    pub before: u32,
+    pub after: u32,
+    /// The number of copies of partitions that the node has to fetch.
+    pub fetches: usize,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CommitRequest {
+    /// The [`PlanReport::plan`] that the operator has seen. The node then commits exactly this plan or nothing. If it
+    /// is `None`, the node commits whatever is staged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<String>,
+    /// The change is committed even if it has to wait for a node that cannot be reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RaiseRequest {
+    pub n: u8,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CancelRequest {
+    /// These newcomers are removed, instead of handing over what they hold.
+    #[serde(default)]
+    pub dead: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdminAnswer {
+    pub staged: Vec<ChangeReport>,
+    /// The effect of the staged changes, or of the changes that were committed.
+    pub plan: Option<PlanReport>,
+    /// The reason why the staged changes cannot be committed at present.
+    pub problem: Option<AdminError>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staged_n: Option<u8>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdminError {
+    /// The kind of problem, for programs.
+    pub error: String,
+    /// The problem in one line, for people.
+    pub message: String,
+    /// The original error. Riak's APIs use it, because they describe the problem in Riak's words.
+    #[serde(skip)]
+    pub(crate) why: Option<Box<PlanError>>,
+}
+
+impl AdminError {
+    pub(crate) fn new(error: &str, message: impl Into<String>) -> Self {
+        Self { error: error.to_owned(), message: message.into(), why: None }
+    }
+}
+
+pub(crate) fn phase_name(phase: Phase) -> &'static str {
+    match phase {
+        Phase::Copying => "copying",
+        Phase::Switching => "switching",
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Names<'a>(pub &'a Cluster);
+
+impl Names<'_> {
+    pub fn of(self, node: NodeId) -> String {
+        let name = self.0.members.get(&node).map(|member| &member.contact.value.name);
+        name.filter(|name| !name.is_empty()).cloned().unwrap_or_else(|| node.to_string())
+    }
+
+    pub fn all(self, nodes: &[NodeId]) -> Vec<String> {
+        nodes.iter().map(|node| self.of(*node)).collect()
+    }
+
+    fn list(self) -> String {
+        let mut names: Vec<String> = self.0.members.keys().map(|node| self.of(*node)).collect();
+        names.sort();
+        names.join(" ")
+    }
+}
+
+impl ClusterReport {
+    pub(crate) fn of(cluster_name: &str, reporter: &Node) -> Self {
+        let status = reporter.status();
+        let (cluster, me) = (status.cluster(), status.node());
+        let (down, suspected, unheard) = (status.down(), status.suspected(), status.unheard());
+        let seen = |node: &NodeId| match () {
+            () if *node == me => "self",
+            () if !cluster.members[node].status.is_active() => "-",
+            () if down.contains(node) => "down",
+            () if suspected.contains(node) => "suspected",
+            () if unheard.contains(node) => "unheard",
+            () => "alive",
+        };
+        let names = Names(cluster);
+        let ring = &cluster.ring;
+        let transfers = transfers(cluster);
+        let mut members: Vec<MemberReport> =
+            cluster.members.keys().map(|node| member(cluster, *node, seen(node), &transfers)).collect();
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        let (all, done) = cluster.transfers();
+        let homes =
+            |partition| names.all(ring.partition_preference_list(partition, cluster.homes_per_key()).homes());
+        Self {
+            cluster: cluster_name.to_owned(),
+            identity: cluster.id().map(|id| id.to_string()),
+            node: names.of(me),
+            serves: status.serves(),
+            ring: RingReport {
+                epoch: ring.epoch().0,
+                fingerprint: format!("{:016x}", ring.version().fingerprint),
+                phase: ring.phase().map_or("settled", phase_name).to_owned(),
+                n: cluster.homes_per_get(),
+                next_n: Some(cluster.wanted_n()).filter(|n| *n != cluster.homes_per_get()),
+                lowest_n_val: lowest_n_val(cluster),
+                owners: names.all(ring.owners()),
+                next_owners: ring.next_owners().map(|owners| names.all(owners)),
+                homes: (0..ring.partitions()).map(Partition).map(homes).collect(),
+            },
+            members,
+            staged: changes(cluster, &cluster.staged.value),
+            transfers: TransferReport { all, done },
+        }
+    }
+}
+
+fn transfers(cluster: &Cluster) -> BTreeMap<NodeId, TransferReport> {
+    let mut transfers: BTreeMap<NodeId, TransferReport> = BTreeMap::new();
+    for (partition, nodes) in cluster.fetches(&cluster.ring) {
+        for node in nodes {
+            let progress = cluster.members.get(&node).map(|member| &member.progress);
+            let done = progress.is_some_and(|progress| {
+                progress.seen == cluster.ring.version() && progress.received.contains(&partition)
+            });
+            let report = transfers.entry(node).or_default();
+            report.all += 1;
+            report.done += usize::from(done);
+        }
+    }
+    transfers
+}
+
+fn lowest_n_val(cluster: &Cluster) -> Option<u8> {
+    let of_types = cluster.types.values().map(|it| &it.props);
+    cluster.props.values().chain(of_types).filter_map(|props| props.value.n_val).min()
+}
+
+fn member(
+    cluster: &Cluster,
+    node: NodeId,
+    seen: &str,
+    transfers: &BTreeMap<NodeId, TransferReport>,
+) -> MemberReport {
+    let member = &cluster.members[&node];
+    let addresses = Addresses::parse(&member.contact.value.address);
+    let owned = |owners: &[NodeId]| owners.iter().filter(|owner| **owner == node).count();
+    MemberReport {
+        name: Names(cluster).of(node),
+        node_id: format!("{:016x}", node.0),
+        peer: addresses.as_ref().map(|it| it.peer.to_string()),
+        http: addresses.as_ref().and_then(|it| it.http.clone()).map(String::from),
+        https: addresses.and_then(|it| it.https).map(String::from),
+        status: member.status.to_string(),
+        weight: member.share.value.weight,
+        zone: member.share.value.zone.clone(),
+        seen: seen.to_owned(),
+        owns: owned(cluster.ring.owners()),
+        owns_next: owned(cluster.ring.next_owners().unwrap_or(cluster.ring.owners())),
+        knows_ring: member.progress.seen == cluster.ring.version(),
+        recovering: member.lost.value && member.status.is_active(),
+        transfers: transfers.get(&node).copied().unwrap_or_default(),
+    }
+}
+
+fn changes(cluster: &Cluster, changes: &BTreeMap<NodeId, Change>) -> Vec<ChangeReport> {
+    let names = Names(cluster);
+    let report = |(node, change): (&NodeId, &Change)| {
+        let (kind, share) = match change {
+            Change::Join(share) => (ChangeKind::Join, Some(share)),
+            Change::Reshare(share) => (ChangeKind::Set, Some(share)),
+            Change::Leave => (ChangeKind::Leave, None),
+            Change::Remove => (ChangeKind::Remove, None),
+            Change::Replace { .. } => (ChangeKind::Replace, None),
+        };
+        let (with, dead) = match change {
+            Change::Replace { with, departure } => (Some(names.of(*with)), *departure == Departure::Dead),
+            _ => (None, false),
+        };
+        ChangeReport {
+            node: names.of(*node),
+            change: kind,
+            weight: share.map(|share| share.weight),
+            zone: share.map(|share| share.zone.clone()),
+            with,
+            dead,
+        }
+    };
+    changes.iter().map(report).collect()
+}
+
+impl ChangeReport {
+    pub fn new(node: String, change: ChangeKind) -> Self {
+        Self { node, change, weight: None, zone: None, with: None, dead: false }
+    }
+
+    pub(crate) fn to_change(&self, cluster: &Cluster) -> Result<(NodeId, Change), AdminError> {
+        let node = member_id(cluster, &self.node);
+        let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
+        let is_replace = self.change == ChangeKind::Replace;
+        let misplaced = [
+            ("weight", self.weight.is_some() && !has_share, "join and set"),
+            ("zone", self.zone.is_some() && !has_share, "join and set"),
+            ("with", self.with.is_some() && !is_replace, "replace"),
+            ("dead", self.dead && !is_replace, "replace"),
+        ];
+        if let Some((field, _, allowed_for)) = misplaced.iter().find(|(_, is, _)| *is) {
+            return Err(AdminError::new("invalid", format!("{field}: goes with {allowed_for} only")));
+        }
+        if self.zone.as_ref().is_some_and(|zone| zone.len() > cartwheel_wire::limits::NAME_BYTES_MAX) {
+            return Err(AdminError::new("invalid", "zone: at most 255 bytes are allowed"));
+        }
+        let change = match self.change {
+            ChangeKind::Join => Change::Join(self.share(Share::default())),
+            ChangeKind::Set if self.weight.is_none() && self.zone.is_none() => {
+                return Err(AdminError::new("invalid", "set: a weight or a zone is needed"));
+            }
+            ChangeKind::Set => {
+                // If another change of this share is staged, start from its values.
+                let present = match cluster.staged.value.get(&node) {
+                    Some(Change::Reshare(share)) => Some(share),
+                    _ => cluster.members.get(&node).map(|member| &member.share.value),
+                };
+                Change::Reshare(self.share(present.cloned().unwrap_or_default()))
+            }
+            ChangeKind::Leave => Change::Leave,
+            ChangeKind::Remove => Change::Remove,
+            ChangeKind::Replace => {
+                let with = self.with.as_deref().ok_or_else(|| {
+                    AdminError::new("invalid", "replace: with, the name of the newcomer, is needed")
+                })?;
+                let departure = if self.dead { Departure::Dead } else { Departure::Alive };
+                Change::Replace { with: member_id(cluster, with), departure }
+            }
+        };
+        Ok((node, change))
+    }
+
+    fn share(&self, present: Share) -> Share {
+        Share {
+            weight: self.weight.unwrap_or(present.weight),
+            zone: self.zone.clone().unwrap_or(present.zone),
+        }
+    }
+
+    /// Returns the node that would become a member.
+    fn new_node(&self) -> Option<NodeId> {
+        let name = match self.change {
+            ChangeKind::Join => Some(self.node.as_str()),
+            ChangeKind::Replace => self.with.as_deref(),
+            ChangeKind::Leave | ChangeKind::Remove | ChangeKind::Set => None,
+        };
+        name.map(NodeId::from_name)
+    }
+
+    /// Returns the name of `node` as the operator wrote it in this request.
+    fn name_of(&self, node: NodeId) -> Option<&str> {
+        let names = [Some(self.node.as_str()), self.with.as_deref()];
+        names.into_iter().flatten().find(|name| NodeId::from_name(name) == node)
+    }
+}
+
+/// Converts an error of the core into a refusal that uses the names of nodes. `requested` is the change that the
+/// operator wanted to stage.
+pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&ChangeReport>) -> AdminError {
+    let names = Names(cluster);
+    let kind = match error {
+        PlanError::UnknownNode(_) => "unknown_node",
+        PlanError::Status { .. } => "status",
+        PlanError::Weight | PlanError::N { .. } => "invalid",
+        PlanError::NotCopying | PlanError::Departs(_) => "not_cancellable",
+        PlanError::TooFewMembers { .. } => "too_few_members",
+        PlanError::NothingToDo => "nothing_to_do",
+        PlanError::Moving => "moving",
+        PlanError::OldRelease(_) => "old_release",
+        PlanError::Changed => "changed",
+        PlanError::Props(_) | PlanError::Type(_) | PlanError::Metadata(_) => "invalid",
+        PlanError::NotKept => "not_kept",
+        PlanError::NotAMember => "not_a_member",
+    };
+    let is_new = |node| requested.is_some_and(|requested| requested.new_node() == Some(node));
+    let message = match error {
+        PlanError::UnknownNode(node) => {
+            let name = requested.and_then(|requested| requested.name_of(*node));
+            let name = name.map_or_else(|| names.of(*node), str::to_owned);
+            let advice = match is_new(*node) {
+                true => "start it with a configuration that lists a member",
+                false => "name one of them",
+            };
+            format!("{name} has not made itself known to this cluster; known are {}; {advice}", names.list())
+        }
+        PlanError::Status { node, status, needed } => {
+            let advice = match status.is_gone() && is_new(*node) {
+                true => {
+                    "; start the node again, with an empty data directory if it was removed, and it asks to join anew"
+                }
+                false => "",
+            };
+            format!("{} is {status}; it must be {needed}{advice}", names.of(*node))
+        }
+        PlanError::OldRelease(node) => format!("{} {}", names.of(*node), PlanError::OLD_RELEASE),
+        PlanError::Departs(node) => format!("{} {}", names.of(*node), PlanError::DEPARTS),
+        other => other.to_string(),
+    };
+    AdminError { why: Some(Box::new(error.clone())), ..AdminError::new(kind, message) }
+}
+
+impl AdminAnswer {
+    pub(crate) fn of(cluster: &Cluster, plan: Option<&Plan>, problem: Option<AdminError>) -> Self {
+        Self {
+            staged: changes(cluster, &cluster.staged.value),
+            plan: plan.map(|plan| PlanReport::of(cluster, plan)),
+            problem,
+            staged_n: cluster.staged_n(),
+        }
+    }
+}
+
+impl PlanReport {
+    pub(crate) fn of(cluster: &Cluster, plan: &Plan) -> Self {
+        let names = Names(cluster);
+        let mut fetches: BTreeMap<NodeId, usize> = BTreeMap::new();
+        for node in cluster.fetches(&plan.ring).into_iter().flat_map(|(_, nodes)| nodes) {
+            *fetches.entry(node).or_default() += 1;
+        }
+        let moves = plan.moves();
+        let mut balance = Vec::new();
+        for it in &moves.shares {
+            let fetches = fetches.get(&it.node).copied().unwrap_or(0);
+            balance.push(BalanceReport {
+                node: names.of(it.node),
+                before: it.before,
+                after: it.after,
+                fetches,
+            });
+        }
+        balance.sort_by(|a, b| a.node.cmp(&b.node));
+        let move_report =
+            |Partition(partition), from, to| MoveReport { partition, from: names.of(from), to: names.of(to) };
+        Self {
+            plan: fingerprint(plan),
+            changes: changes(cluster, &plan.changes),
+            moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
+            balance,
+            copies: fetches.values().sum(),
+            abandoned: abandoned_partitions(cluster, plan),
+            n: plan.raised_n().map(|[_, after]| after),
+        }
+    }
+}
+
+/// Counts the partitions of which `plan` declares every home dead. New homes that still fetch their data are no homes yet.
+pub(crate) fn abandoned_partitions(cluster: &Cluster, plan: &Plan) -> usize {
+    let is_dead = |node: &NodeId| plan.changes.get(node).is_some_and(Change::is_forced);
+    let homes = |partition| cluster.ring.read_homes(Partition(partition), cluster.homes_per_get());
+    let is_abandoned = |homes: &&[NodeId]| {
+        homes.iter().any(is_dead) && homes.iter().all(|node| is_dead(node) || cluster.is_gone(*node))
+    };
+    (0..cluster.ring.partitions()).map(homes).filter(is_abandoned).count()
+}
+
+/// Returns a hash of the plan. It is the same on every node.
+pub(crate) fn fingerprint(plan: &Plan) -> String {
+    let mut bytes = CanonicalBytes::default();
+    plan.hash(&mut bytes);
+    format!("{:016x}", xxh3_64(bytes.as_slice()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cartwheel_core::ring::Ring;
+
+    fn cluster() -> Cluster {
+        let members: Vec<NodeId> = ["n1", "n2", "n3", "n4"].map(NodeId::from_name).into();
+        let mut cluster =
+            Cluster::founded(&members, Ring::new(&members, 8, 3).expect("a ring"), 3, &BTreeMap::new());
+        for name in ["n1", "n2", "n3", "n4"] {
+            let local: std::net::SocketAddr = ([127, 0, 0, 1], 1).into();
+            let addresses = Addresses { peer: local.into(), http: None, https: None };
+            cluster.set_contact(NodeId::from_name(name), &addresses.contact(name));
+        }
+        cluster
+    }
+
+    fn change(json: &str) -> Result<(NodeId, Change), String> {
+        let report: ChangeReport = serde_json::from_str(json).map_err(|error| error.to_string())?;
+        report.to_change(&cluster()).map_err(|refused| refused.message)
+    }
+
+    #[test]
+    fn requests_of_operators_become_changes_of_the_core() {
+        let n2 = NodeId::from_name("n2");
+        let with = NodeId::from_name("n9");
+        let share = |weight, zone: &str| Share { weight, zone: zone.to_owned() };
+        for (json, expected) in [
+            (r#"{"node":"n2","change":"join"}"#, Change::Join(share(1, ""))),
+            (r#"{"node":"n2","change":"join","weight":2,"zone":"east"}"#, Change::Join(share(2, "east"))),
+            (r#"{"node":"n2","change":"set","zone":"east"}"#, Change::Reshare(share(1, "east"))),
+            (r#"{"node":"n2","change":"leave"}"#, Change::Leave),
+            (r#"{"node":"n2","change":"remove"}"#, Change::Remove),
+            (
+                r#"{"node":"n2","change":"replace","with":"n9","dead":true}"#,
+                Change::Replace { with, departure: Departure::Dead },
+            ),
+        ] {
+            assert_eq!(change(json), Ok((n2, expected)), "{json}");
+        }
+        for (json, why) in [
+            (r#"{"node":"n2","change":"explode"}"#, "unknown variant `explode`"),
+            (r#"{"node":"n2","change":"leave","now":true}"#, "unknown field `now`"),
+            (r#"{"node":"n2","change":"leave","weight":2}"#, "weight: goes with join and set only"),
+            (r#"{"node":"n2","change":"set"}"#, "set: a weight or a zone is needed"),
+            (r#"{"node":"n2","change":"replace"}"#, "replace: with, the name of the newcomer, is needed"),
+        ] {
+            let refused = change(json).expect_err(json);
+            assert!(refused.contains(why), "{refused:?} should say {why:?}");
+        }
+    }
+
+    #[test]
+    fn the_advice_to_start_an_unknown_node_is_only_for_one_that_joins() {
+        let error = PlanError::UnknownNode(NodeId::from_name("n9"));
+        for (json, advice) in [
+            (r#"{"node":"n9","change":"join"}"#, "lists a member"),
+            (r#"{"node":"n2","change":"replace","with":"n9"}"#, "lists a member"),
+            (r#"{"node":"n9","change":"replace","with":"n2"}"#, "name one of them"),
+            (r#"{"node":"n9","change":"leave"}"#, "name one of them"),
+        ] {
+            let report: ChangeReport = serde_json::from_str(json).expect("a change");
+            let message = refusal(&cluster(), &error, Some(&report)).message;
+            assert!(message.starts_with("n9 ") && message.ends_with(advice), "{json}: {message}");
+        }
+    }
+
+    #[test]
+    fn a_staged_share_keeps_the_values_that_a_second_request_does_not_set() {
+        let mut cluster = cluster();
+        let n2 = NodeId::from_name("n2");
+        for json in
+            [r#"{"node":"n2","change":"set","zone":"east"}"#, r#"{"node":"n2","change":"set","weight":3}"#]
+        {
+            let report: ChangeReport = serde_json::from_str(json).expect("a change");
+            let (node, change) = report.to_change(&cluster).expect("the request is valid");
+            cluster.stage(n2, node, change).expect("staged");
+        }
+        assert_eq!(cluster.staged.value[&n2], Change::Reshare(Share { weight: 3, zone: "east".to_owned() }));
+    }
+
+    #[test]
+    fn the_id_of_a_plan_depends_on_its_content() {
+        let mut cluster = cluster();
+        let n2 = NodeId::from_name("n2");
+        cluster.stage(n2, n2, Change::Leave).expect("staged");
+        let leave = PlanReport::of(&cluster, &cluster.plan().expect("a plan"));
+        assert_eq!(leave, PlanReport::of(&cluster, &cluster.plan().expect("a plan")));
+        assert_eq!(leave.balance[1].after, 0);
+        assert!(leave.copies >= leave.moves.len(), "each new owner fetches at least what it owns");
+        cluster.stage(n2, n2, Change::Remove).expect("staged");
+        assert_ne!(leave.plan, PlanReport::of(&cluster, &cluster.plan().expect("a plan")).plan);
+    }
+}

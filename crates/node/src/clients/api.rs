@@ -1,0 +1,261 @@
+//! Implements the common part of the servers for HTTP (`http`) and protocol buffers (`pb`): the limits for requests,
+//! the requests to the server task, and the log of refusals.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use cartwheel_core::bucket::Props;
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Value;
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_riak::http::Defaults;
+use cartwheel_riak::props::{Owner, OwnerProps};
+use cartwheel_riak::serve::{self, Unavailable};
+use cartwheel_store::Inspector;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
+
+use crate::admin::cluster::{AdminAnswer, AdminError};
+use crate::admin::report::Report;
+use crate::config::web_origin::WebOrigin;
+use crate::http::status_of;
+use crate::metrics::rejections::Rejections;
+use crate::metrics::{MemoryReport, Metrics, Operation};
+use crate::runtime;
+use crate::security::{Gate, Origin};
+use crate::server::{ClientCall, NodeRequest, OperatorOp};
+use crate::tls::Certificates;
+
+/// The maximum time for a response of the server task. A commit waits for the disk. If the disk takes longer, the
+/// operator gets the error `timeout`, and the commit may still succeed.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct ClientApi {
+    pub client_calls: mpsc::Sender<ClientCall>,
+    pub node_requests: mpsc::Sender<NodeRequest>,
+    pub inspector: Inspector,
+    /// Only one task at a time may read through the whole store.
+    pub inspecting: Arc<Semaphore>,
+    pub defaults: crate::clients::current_n::CurrentN,
+    pub node: String,
+    pub bodies: BodyLimits,
+    pub metrics: Metrics,
+    /// This limits the requests for which the node asks all members.
+    pub surveys: Semaphore,
+    pub backups: PathBuf,
+    pub damaged_files: Arc<AtomicU64>,
+    pub gate: Arc<Gate>,
+    /// The origins of web pages that may change data on this node.
+    pub web_origins: Vec<WebOrigin>,
+    pub rejections: Arc<Rejections>,
+    pub certificates: Certificates,
+    pub header_bytes_max: usize,
+    /// The maximum time for receiving the head of a request, and for a connection to stay idle between two requests.
+    pub header_timeout: Duration,
+}
+
+/// Limits the bodies of HTTP requests and the messages of protocol buffers: the size and the time of each, and the
+/// memory of all together.
+#[derive(Debug)]
+pub(crate) struct BodyLimits {
+    pub body_bytes_max: usize,
+    pub timeout: Duration,
+    memory: Arc<Semaphore>,
+    total_bytes_max: usize,
+}
+
+impl BodyLimits {
+    pub fn new(body_bytes_max: usize, total_bytes_max: usize, timeout: Duration) -> Self {
+        Self { body_bytes_max, timeout, memory: Arc::new(Semaphore::new(total_bytes_max)), total_bytes_max }
+    }
+
+    /// If too little memory is left, the function returns the limit for all bodies.
+    pub fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, usize> {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        Arc::clone(&self.memory).try_acquire_many_owned(bytes).map_err(|_| self.total_bytes_max)
+    }
+}
+
+impl ClientApi {
+    /// Counts a rejected client, and logs the reason, unless too many lines were logged already.
+    pub fn log_rejection(&self, from: SocketAddr, reason: &str) {
+        if let Some(unsaid) = self.rejections.clients.count() {
+            tracing::warn!(%from, reason, unsaid, "client turned away");
+        }
+    }
+
+    /// Counts a refused request, and logs the reason, unless too many lines were logged already.
+    pub fn log_refusal(&self, origin: &Origin, reason: &str) {
+        if let Some(unsaid) = self.rejections.clients.count() {
+            tracing::warn!(from = %origin.address, reason, unsaid, "request refused");
+        }
+    }
+
+    /// Sends a request that is neither a get nor a put to the server task, and waits for the response.
+    pub async fn send_request<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
+    ) -> Result<T, AdminError> {
+        let (answer, response) = oneshot::channel();
+        let stopping = || AdminError::new("stopping", "the node is stopping");
+        self.node_requests.send(request(answer)).await.map_err(|_| stopping())?;
+        let Ok(response) = timeout(RESPONSE_TIMEOUT, response).await else {
+            let message = format!("no answer within {} s; look at the status", RESPONSE_TIMEOUT.as_secs());
+            return Err(AdminError::new("timeout", message));
+        };
+        response.map_err(|_| stopping())
+    }
+
+    /// Returns the server task's report, with the parts that this task does not know or must not wait for.
+    pub async fn full_report(&self) -> Result<Report, AdminError> {
+        let report = self.send_request(NodeRequest::Status).await?;
+        let (certificates, strangers) = (self.certificates.report(), self.rejections.report());
+        let (disk, memory) = (self.disk_report().await, MemoryReport::read());
+        Ok(Report { disk, memory, certificates, strangers, ..report })
+    }
+
+    /// Runs an operator's change. It returns when the change is on this node's disk.
+    pub async fn change(&self, op: impl Into<OperatorOp>) -> Result<AdminAnswer, AdminError> {
+        let op = op.into();
+        let warning =
+            if let OperatorOp::Core(op) = &op { crate::clients::ignored_props::warning(op) } else { None };
+        let answer = self.send_request(|answer| NodeRequest::Admin(op, answer)).await??;
+        if let Some(warning) = warning {
+            tracing::warn!("{warning}");
+        }
+        Ok(answer)
+    }
+
+    /// Returns the effective properties, or `None` if the bucket type does not exist.
+    pub async fn props_of(&self, owner: &Owner) -> Result<Option<OwnerProps>, AdminError> {
+        self.send_request(|answer| NodeRequest::Props(owner.clone(), answer)).await?
+    }
+
+    pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<AdminAnswer, AdminError> {
+        self.change(owner.op_to_set(props)).await
+    }
+}
+
+impl serve::Node for ClientApi {
+    fn defaults(&self) -> &Defaults {
+        &self.defaults
+    }
+
+    fn value_bytes_max(&self) -> usize {
+        self.bodies.body_bytes_max
+    }
+
+    fn new_request_id(&self) -> RequestId {
+        new_request_id()
+    }
+
+    /// This fails at once if too many requests are waiting.
+    async fn submit(
+        &self,
+        request: RequestId,
+        key: &Key,
+        op: ClientOp,
+        timeout: Option<Duration>,
+    ) -> Result<Answer, ClientError> {
+        let operation = Operation::of(&op);
+        let value_bytes = match &op {
+            ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
+            ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
+            _ => None,
+        };
+        // If the client disconnects, the HTTP server drops this function while it waits.
+        let running = self.metrics.begin_request(operation, value_bytes);
+        let (answer, response) = oneshot::channel();
+        let call = ClientCall { request, key: key.clone(), op, timeout, answer, received_at: running.began };
+        // If the node is stopping, a timeout tells the client that a put may or may not have happened.
+        let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
+        let result = match self.client_calls.try_send(call) {
+            Ok(()) => response.await.unwrap_or(stopping),
+            Err(mpsc::error::TrySendError::Closed(_)) => stopping,
+            Err(mpsc::error::TrySendError::Full(_)) => {
+                let limit = u32::try_from(self.client_calls.max_capacity()).unwrap_or(u32::MAX);
+                Err(ClientError::Overloaded { limit })
+            }
+        };
+        let result = result.map(|answer| answer.shown_to_client(request));
+        running.finish(&result);
+        result
+    }
+
+    async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
+        self.props_of(owner)
+            .await
+            .map_err(|why| Unavailable { status: status_of(&why), message: why.message })
+    }
+}
+
+/// Creates an id for a request without one. Riak's own clients never send an id.
+pub(crate) fn new_request_id() -> RequestId {
+    RequestId(runtime::unique())
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use cartwheel_core::datatype::{DEPTH_MAX, FieldOp, MapOp, Op, Refusal};
+    use cartwheel_core::{ReadOptions, WriteOptions};
+
+    use cartwheel_riak::serve::Node as _;
+
+    use super::*;
+    use crate::security::in_process::Node;
+
+    /// Returns the result of `future`, or `None` if it has to wait.
+    async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = future => Some(result),
+            () = std::future::ready(()) => None,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_as_many_requests_as_the_node_may_run_is_accepted() {
+        const REQUESTS_MAX: u32 = 3_000;
+        let mut node = Node::new();
+        let (client_calls, _server_task) = ClientCall::channel(REQUESTS_MAX);
+        Arc::get_mut(&mut node.api).expect("no client is connected").client_calls = client_calls;
+        let key = Key::new(b"carts", b"alice");
+        let get = || node.api.submit(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None);
+        let mut waiting = Vec::new();
+        for number in 0..REQUESTS_MAX {
+            let mut request = Box::pin(get());
+            assert_eq!(poll_once(&mut request).await, None, "request {number}");
+            waiting.push(request);
+        }
+        let refused = poll_once(get()).await;
+        assert_eq!(refused, Some(Err(ClientError::Overloaded { limit: REQUESTS_MAX })));
+    }
+
+    #[tokio::test]
+    async fn an_operation_that_cannot_be_recorded_does_not_reach_the_core() {
+        let nest =
+            |inner, _| MapOp { removes: Vec::new(), updates: vec![(Bytes::new(), FieldOp::Map(inner))] };
+        let op = Op::Map((0..DEPTH_MAX).fold(MapOp::default(), nest));
+        let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
+        let node = Node::new();
+        let answer =
+            serve::update(&*node.api, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
+                .await;
+        assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX })));
+    }
+
+    #[test]
+    fn bodies_share_a_memory_limit_and_release_their_memory() {
+        let bodies = BodyLimits::new(8, 10, Duration::from_secs(1));
+        let first = bodies.reserve(8).expect("the memory is reserved");
+        assert_eq!(bodies.reserve(8).map(drop), Err(10));
+        let second = bodies.reserve(2).expect("the memory is reserved");
+        drop(first);
+        assert!(bodies.reserve(8).is_ok());
+        drop(second);
+    }
+}

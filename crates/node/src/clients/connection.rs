@@ -1,0 +1,74 @@
+//! Implements the common part of client connections over HTTP and protocol buffers.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use tokio::time::timeout;
+
+use crate::clients::api::ClientApi;
+use crate::clients::write_timeout::WriteTimeout;
+use crate::connection_limiter::{ConnectionPermit, EVICTED};
+use crate::lifecycle::stop::StopSignal;
+use crate::security::Origin;
+use crate::tls::{ByteStream, Stream, Transport, describe_io_error};
+
+pub(crate) struct ClientConnection {
+    pub api: Arc<ClientApi>,
+    pub from: SocketAddr,
+    pub origin: Origin,
+    pub permit: Arc<ConnectionPermit>,
+    pub stop: StopSignal,
+}
+
+#[derive(Debug)]
+pub(crate) enum ConnectionEnd {
+    /// One of the two sides closed the connection between two requests.
+    Closed,
+    /// The node closed the connection, for example because the client is unknown or reads nothing, or because another
+    /// client needed the connection. It is counted as rejected.
+    Rejected(String),
+    Broken(String),
+}
+
+impl From<io::Error> for ConnectionEnd {
+    fn from(error: io::Error) -> Self {
+        match WriteTimeout::of(&error) {
+            Some(write_timeout) => Self::Rejected(write_timeout.to_string()),
+            None => Self::Broken(describe_io_error(&error)),
+        }
+    }
+}
+
+impl ClientConnection {
+    /// Without configured TLS, there is no handshake.
+    pub async fn start_tls(
+        &mut self,
+        tls: &Transport,
+        stream: impl ByteStream + 'static,
+    ) -> Result<Stream, ConnectionEnd> {
+        let result = tokio::select! {
+            () = self.stop.wait() => return Err(ConnectionEnd::Closed),
+            () = self.permit.evicted() => return Err(ConnectionEnd::Rejected(EVICTED.to_owned())),
+            result = timeout(self.api.header_timeout, tls.accept(stream)) => result,
+        };
+        match result {
+            Ok(Ok((stream, proof))) => {
+                self.origin.proof = proof;
+                Ok(stream)
+            }
+            Ok(Err(why)) => Err(ConnectionEnd::Rejected(format!("TLS: {why}"))),
+            Err(_) => Err(ConnectionEnd::Rejected("no TLS handshake in time".to_owned())),
+        }
+    }
+
+    pub fn log_end(&self, end: &ConnectionEnd) {
+        match end {
+            ConnectionEnd::Closed => {}
+            ConnectionEnd::Rejected(reason) => self.api.log_rejection(self.from, reason),
+            ConnectionEnd::Broken(reason) => {
+                tracing::debug!(from = %self.from, reason, "client connection broke");
+            }
+        }
+    }
+}

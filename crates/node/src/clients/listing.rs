@@ -1,0 +1,126 @@
+//! Defines the parts of a listing, for the code that renders them. Each part is requested only when it is needed.
+//! Dropping the value cancels the listing.
+
+use cartwheel_core::id::CallId;
+use cartwheel_core::listing::{Entry, Listing, ListingError, Part};
+use cartwheel_riak::TermFilter;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::clients::api::ClientApi;
+use crate::metrics::ListingMetrics;
+use crate::security::{Denial, Reauthorization};
+use crate::server::{ListingCall, NodeRequest};
+
+/// The maximum size of a response that is sent as a whole.
+pub(crate) const WHOLE_BYTES_MAX: usize = 64 << 20;
+
+pub(crate) struct ListingParts {
+    /// The listing ends when its user loses the permission.
+    pub reauthorization: Reauthorization,
+    node_requests: mpsc::Sender<NodeRequest>,
+    part_receiver: mpsc::Receiver<Result<Part, ListingError>>,
+    call: CallId,
+    metrics: ListingMetrics,
+    filter: Option<TermFilter>,
+    entries_left: usize,
+    /// The caller has taken a part, and the next one has not been requested yet.
+    is_taken: bool,
+    has_ended: bool,
+}
+
+impl ListingParts {
+    /// Starts `listing`. It only returns entries that `filter` admits. The limit of the listing counts only these entries.
+    /// The function fails with `NotAMember` if the node is stopping.
+    pub async fn begin(
+        api: &ClientApi,
+        reauthorization: Reauthorization,
+        mut listing: Listing,
+        filter: Option<TermFilter>,
+    ) -> Result<Self, ListingError> {
+        let metrics = api.metrics.listing();
+        let entries_left = listing.limit.map_or(usize::MAX, |limit| limit as usize);
+        if filter.is_some() {
+            // The node cannot know how many entries it has to read to find enough matches.
+            listing.limit = None;
+        }
+        let node_requests = api.node_requests.clone();
+        let (sender, part_receiver) = mpsc::channel(1);
+        let (id_sender, id_receiver) = oneshot::channel();
+        let request = ListingCall::Begin(Box::new(listing), id_sender, sender);
+        node_requests.send(NodeRequest::List(request)).await.map_err(|_| ListingError::NotAMember)?;
+        let call = id_receiver.await.map_err(|_| ListingError::NotAMember)?;
+        let (is_taken, has_ended) = (false, false);
+        Ok(Self {
+            reauthorization,
+            node_requests,
+            part_receiver,
+            call,
+            metrics,
+            filter,
+            entries_left,
+            is_taken,
+            has_ended,
+        })
+    }
+
+    /// Returns the next part, which may be empty, or `None` after the last part or an error. It fails if the user no
+    /// longer has the permission.
+    pub async fn next(&mut self) -> Result<Option<Result<Vec<Entry>, ListingError>>, Denial> {
+        if self.has_ended || self.entries_left == 0 {
+            return Ok(None);
+        }
+        if std::mem::take(&mut self.is_taken) {
+            let next = NodeRequest::List(ListingCall::Next(self.call));
+            // If this fails, the node is stopping, and the channel of the parts is closed.
+            _ = self.node_requests.send(next).await;
+        }
+        let part = self.part_receiver.recv().await.unwrap_or(Err(ListingError::NotAMember));
+        self.reauthorization.check()?;
+        self.has_ended = part.as_ref().map_or(true, |part| part.is_last);
+        self.is_taken = !self.has_ended;
+        if self.has_ended {
+            self.metrics.finish(part.as_ref().err());
+        }
+        let entries = part.map(|part| self.select(part.entries));
+        if self.entries_left == 0 && !self.has_ended {
+            self.metrics.finish(None);
+        }
+        Ok(Some(entries))
+    }
+
+    fn select(&mut self, mut entries: Vec<Entry>) -> Vec<Entry> {
+        if let Some(filter) = &self.filter {
+            entries.retain(|entry| filter.admits(entry));
+        }
+        entries.truncate(self.entries_left);
+        self.entries_left -= entries.len();
+        entries
+    }
+
+    /// Returns all entries, for a response that is sent as a whole. `failed` and `too_long` create the errors.
+    pub async fn collect<E: From<Denial>>(
+        &mut self,
+        failed: impl Fn(ListingError) -> E,
+        too_long: impl FnOnce() -> E,
+    ) -> Result<Vec<Entry>, E> {
+        let (mut all, mut bytes) = (Vec::new(), 0);
+        while let Some(part) = self.next().await? {
+            let entries = part.map_err(&failed)?;
+            bytes += entries.iter().map(Entry::bytes).sum::<usize>();
+            if bytes > WHOLE_BYTES_MAX {
+                return Err(too_long());
+            }
+            all.extend(entries);
+        }
+        Ok(all)
+    }
+}
+
+impl Drop for ListingParts {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            // If the channel is full, the core ends the listing after its timeout.
+            _ = self.node_requests.try_send(NodeRequest::List(ListingCall::Cancel(self.call)));
+        }
+    }
+}

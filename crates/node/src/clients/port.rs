@@ -1,0 +1,160 @@
+use std::sync::Arc;
+
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Mutex, Semaphore};
+
+use crate::clients::api::ClientApi;
+use crate::clients::connection::ClientConnection;
+use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
+use crate::lifecycle::stop::StopSignal;
+use crate::security::Origin;
+use crate::tls::{Proof, Transport};
+use crate::{http, pb, runtime};
+
+#[derive(Clone, Copy)]
+pub(crate) enum Protocol {
+    Http,
+    /// Clients start TLS with a message.
+    ProtocolBuffers,
+}
+
+pub(crate) struct ClientPort {
+    pub protocol: Protocol,
+    pub listener: TcpListener,
+    pub tls: Transport,
+    /// All ports for clients share this limit.
+    pub limiter: Arc<ConnectionLimiter>,
+}
+
+/// The maximum number of connections of one port that wait because the limit is reached. Later ones wait in the operating
+/// system, where the node does not see what they ask for.
+const WAITING_MAX: usize = 500;
+/// The maximum number of connections beyond the limit whose first request is for `/health` or `/ready`.
+const PROBES_MAX: u32 = 8;
+
+impl ClientPort {
+    /// Serves connections until the stop signal, and then waits until the busy connections have sent their responses.
+    pub async fn serve(self, api: Arc<ClientApi>, mut stop: StopSignal) {
+        let waiting = Arc::new(Semaphore::new(WAITING_MAX));
+        let queue = Arc::new(Queue {
+            limiter: Arc::clone(&self.limiter),
+            turn: Mutex::default(),
+            has_probes: matches!(self.protocol, Protocol::Http) && !self.tls.has_tls(),
+            probes: ConnectionLimiter::new(PROBES_MAX, PROBES_MAX as usize),
+        });
+        loop {
+            let accepted = async {
+                let place = Arc::clone(&waiting).acquire_owned().await;
+                (accept(&self.listener).await, place)
+            };
+            tokio::select! {
+                ((mut stream, from), place) = accepted => {
+                    let mut permit = self.limiter.try_acquire();
+                    let (api, stop, queue) = (Arc::clone(&api), stop.clone(), Arc::clone(&queue));
+                    let (protocol, tls) = (self.protocol, self.tls.clone());
+                    tokio::spawn(async move {
+                        if permit.is_none() {
+                            permit = queue.wait(&mut stream, stop.clone()).await;
+                        }
+                        let Some(permit) = permit else { return };
+                        drop(place);
+                        let origin = Origin { address: from.ip(), proof: Proof::NoTls };
+                        let client = ClientConnection { api, from, origin, permit: Arc::new(permit), stop };
+                        match protocol {
+                            Protocol::Http => http::serve(stream, client, &tls).await,
+                            Protocol::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,
+                        }
+                    });
+                }
+                () = stop.wait() => break,
+            }
+        }
+        drop(self.listener);
+        self.limiter.wait_until_empty().await;
+    }
+}
+
+/// The connections of a port that wait because the limit is reached.
+struct Queue {
+    limiter: Arc<ConnectionLimiter>,
+    /// Only one connection at a time makes the limiter close another one. Otherwise, many new connections could close all
+    /// idle ones at once.
+    turn: Mutex<()>,
+    /// This is true if the node can read the first request of a waiting connection. TLS would hide it.
+    has_probes: bool,
+    /// The limit for the additional connections that only ask for `/health` or `/ready`. Without them, an overloaded
+    /// node would seem to be dead, and its supervisor would kill it.
+    probes: Arc<ConnectionLimiter>,
+}
+
+impl Queue {
+    /// Returns `None` if the node stops first.
+    async fn wait(&self, stream: &mut TcpStream, mut stop: StopSignal) -> Option<ConnectionPermit> {
+        let permit = async {
+            let _turn = self.turn.lock().await;
+            self.limiter.acquire().await
+        };
+        tokio::select! {
+            biased;
+            () = stop.wait() => None,
+            permit = permit => Some(permit),
+            () = asks_for_probe(stream), if self.has_probes => Some(self.probes.acquire().await),
+        }
+    }
+}
+
+/// Returns when the client has asked for `/health` or `/ready`. If its first request is another one, this never returns.
+async fn asks_for_probe(stream: &mut TcpStream) {
+    const PROBES: [&[u8]; 4] = [b"GET /health ", b"GET /ready ", b"HEAD /health ", b"HEAD /ready "];
+    let mut start = [0; 13];
+    match runtime::peek(stream, &mut start).await {
+        Ok(length) if PROBES.iter().any(|probe| start[..length].starts_with(probe)) => {}
+        _ => std::future::pending().await,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use cartwheel_core::ClientError;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::time::timeout;
+
+    use super::*;
+    use crate::security::in_process::Node;
+
+    #[tokio::test]
+    async fn probes_are_answered_while_all_connections_are_busy() {
+        let mut node = Node::new();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("bound");
+        let limiter = ConnectionLimiter::new(1, 1);
+        let port = ClientPort { protocol: Protocol::Http, listener, tls: Transport::default(), limiter };
+        let (_stop, stop) = StopSignal::channel();
+        tokio::spawn(port.serve(Arc::clone(&node.api), stop));
+        let send = async |path: &str| {
+            let mut stream = TcpStream::connect(address).await.expect("connected");
+            let request = format!("GET {path} HTTP/1.1\r\nhost: {address}\r\nconnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).await.expect("sent");
+            stream
+        };
+        let _busy = send("/buckets/b/keys/k").await;
+        let call = node.client_calls.recv().await.expect("a request");
+        let mut waiting = send("/ping").await;
+        let mut response = String::new();
+        for _ in 0..2 * PROBES_MAX {
+            response.clear();
+            send("/health").await.read_to_string(&mut response).await.expect("answered");
+            assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        }
+        assert!(
+            timeout(Duration::from_millis(20), waiting.read_u8()).await.is_err(),
+            "the connection must wait"
+        );
+        call.answer.send(Err(ClientError::Timeout { needed: 2, got: 1 })).expect("the node waits");
+        response.clear();
+        waiting.read_to_string(&mut response).await.expect("answered");
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+    }
+}

@@ -1,0 +1,206 @@
+//! Answers clients while the node has no open store: it has failed, its disk is full, or it takes long to open. The node
+//! takes no part in the cluster, tells clients the reason, and tries to start again.
+//!
+//! Everything that the node has acknowledged is on its disk, and fallbacks replace it in the meantime. If the process
+//! ended instead, another program would have to restart it, and clients would not learn the reason. A restart can
+//! succeed later, for example when a full disk has free space again. For the same reason, `/health` has status 200: a
+//! supervisor that kills the process would only make the node start from the beginning.
+
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use cartwheel_core::membership::NotReadyReason;
+use http::header::CONTENT_TYPE;
+use http::{Request, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::clients::linger::discard;
+use crate::config::Settings;
+use crate::metrics::{self, OPEN_METRICS};
+use crate::runtime::{self, JoinSet};
+
+/// The pause before the first restart. It doubles with each failure, up to `RETRY_MAX`.
+const RETRY_MIN: Duration = Duration::from_millis(500);
+const RETRY_MAX: Duration = Duration::from_secs(15);
+/// A failure that comes later than this after the last pause starts again with `RETRY_MIN`.
+const RECOVERED_AFTER: Duration = Duration::from_mins(1);
+const CONNECTIONS_MAX: usize = 64;
+/// The maximum time for a client to send its request, so that silent clients do not keep others away.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Clients of a starting node wait for this time before the node refuses their requests.
+const OPENING_PATIENCE: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub struct Retries {
+    /// The length and the end of the last pause.
+    last: Option<(Duration, Instant)>,
+}
+
+impl Retries {
+    /// Returns the pause after a failure at `now`. Each pause is longer than the last one, unless the node has worked
+    /// for a while in between.
+    pub fn pause(&mut self, now: Instant) -> Duration {
+        let recent = self.last.filter(|(_, end)| now - *end <= RECOVERED_AFTER);
+        let pause = recent.map_or(RETRY_MIN, |(length, _)| (length * 2).min(RETRY_MAX));
+        self.last = Some((pause, now + pause));
+        pause
+    }
+}
+
+#[derive(Clone)]
+struct Pages {
+    why: Bytes,
+    metrics: Bytes,
+}
+
+impl Pages {
+    fn new(why: String, settings: &Settings) -> Self {
+        let metrics = metrics::degraded_text(settings.storage_failures.load(Ordering::Relaxed));
+        Self { why: why.into(), metrics: metrics.into() }
+    }
+}
+
+/// Answers clients at the node's address `http` until `work` completes, and returns its result. Every request gets status
+/// 503 and the reason `why`, except for `/health` and `/metrics`. If the node cannot listen on the address, this function
+/// only waits.
+pub async fn serve_unavailable<T>(settings: &Settings, why: &str, work: impl Future<Output = T>) -> T {
+    let pages = Pages::new(format!("degraded: {why}; ask another node\n"), settings);
+    match TcpListener::bind(settings.file.http).await {
+        Ok(listener) => answer_until(&listener, pages, work).await,
+        Err(_) => work.await,
+    }
+}
+
+/// Waits until `opening` has opened the store. If that takes long, the function answers the clients that connect to
+/// `listener`.
+pub(crate) async fn serve_while_opening<T>(
+    listener: &TcpListener,
+    settings: &Settings,
+    opening: impl Future<Output = T>,
+) -> T {
+    let mut opening = pin!(opening);
+    if let Ok(result) = tokio::time::timeout(OPENING_PATIENCE, opening.as_mut()).await {
+        return result;
+    }
+    let why = format!("takes no requests: {}, and opens its store\n", NotReadyReason::Starting);
+    answer_until(listener, Pages::new(why, settings), opening).await
+}
+
+async fn answer_until<T>(listener: &TcpListener, pages: Pages, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            result = work.as_mut() => return result,
+            Some(_) = connections.join_next() => {}
+            accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
+                let Ok((stream, _)) = accepted else { return work.await };
+                connections.spawn(answer(stream, pages.clone()));
+            }
+        }
+    }
+}
+
+/// Answers one client. The future is boxed, so that callers of [`serve_unavailable`] do not compile an HTTP server.
+fn answer(stream: TcpStream, pages: Pages) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+    Box::pin(answer_once(stream, pages))
+}
+
+async fn answer_once(mut stream: TcpStream, pages: Pages) {
+    let service = service_fn(move |request: Request<Incoming>| {
+        let response = respond(request.uri().path(), &pages);
+        async move { Ok::<_, Infallible>(response) }
+    });
+    let mut server = http1::Builder::new();
+    server.timer(runtime::Timer).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
+    _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
+    discard(&mut stream, REQUEST_TIMEOUT).await;
+}
+
+fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {
+    let ok = |text: Bytes| Response::new(Full::new(text));
+    match path {
+        "/health" => ok(Bytes::from_static(b"ok\n")),
+        "/metrics" => {
+            let mut response = ok(pages.metrics.clone());
+            response.headers_mut().insert(CONTENT_TYPE, OPEN_METRICS);
+            response
+        }
+        _ => {
+            let mut response = ok(pages.why.clone());
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+            response
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    use std::net::SocketAddr;
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::sync::oneshot;
+
+    use crate::config::{ConfigFile, Member};
+
+    async fn get(address: SocketAddr, path: &str) -> String {
+        let mut stream = TcpStream::connect(address).await.expect("the degraded node accepts connections");
+        let request = format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n\r\n");
+        stream.write_all(request.as_bytes()).await.expect("sent");
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("a response");
+        response
+    }
+
+    #[tokio::test]
+    async fn a_node_that_opens_its_store_for_long_is_alive_but_not_ready() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("bound");
+        let (opened, opening) = oneshot::channel();
+        let client = async move {
+            let responses =
+                [get(address, "/health").await, get(address, "/ready").await, get(address, "/metrics").await];
+            opened.send(()).expect("the receiver is still waiting");
+            responses
+        };
+        let member = Member::new("n1".to_owned(), address);
+        let file = ConfigFile::new("shop".to_owned(), "n1".to_owned(), address, address, vec![member]);
+        let settings =
+            Settings::new(ConfigFile { n: 1, http: ([127, 0, 0, 1], 1).into(), ..file }).expect("valid");
+        settings.storage_failures.store(7, Ordering::Relaxed);
+        let work = serve_while_opening(&listener, &settings, opening);
+        let (result, [health, ready, metrics]) = tokio::join!(work, client);
+        assert_eq!(result, Ok(()));
+        assert!(metrics.starts_with("HTTP/1.1 200 OK"), "{metrics}");
+        for sample in ["\ncartwheel_serves 0", "\ncartwheel_storage_failures_total 7\n"] {
+            assert!(metrics.contains(sample), "{metrics}");
+        }
+        assert!(health.starts_with("HTTP/1.1 200 OK"), "{health}");
+        assert!(ready.starts_with("HTTP/1.1 503 ") && ready.contains("opens its store"), "{ready}");
+    }
+
+    #[test]
+    fn pauses_grow_until_the_node_has_worked_for_a_while() {
+        let (mut retries, mut now) = (Retries::default(), Instant::now());
+        let mut fail = |after: Duration| {
+            now += after;
+            let pause = retries.pause(now);
+            now += pause;
+            pause.as_millis()
+        };
+        let pauses = [(); 7].map(|()| fail(Duration::ZERO));
+        assert_eq!(pauses, [500, 1_000, 2_000, 4_000, 8_000, 15_000, 15_000]);
+        assert_eq!(fail(RECOVERED_AFTER), 15_000);
+        assert_eq!(fail(RECOVERED_AFTER + Duration::from_millis(1)), 500);
+    }
+}

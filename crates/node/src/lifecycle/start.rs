@@ -1,0 +1,469 @@
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cartwheel_core::membership::{BootId, Cluster, MemberStatus};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::{Boot, Node, Outbox};
+use cartwheel_riak::index;
+use cartwheel_store::{
+    Identity, Indexing, OpenError, OpenedStore, RebuildReport, ScrubSettings, Store, StoreHandle,
+};
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::{JoinError, JoinHandle};
+use tokio::time::timeout;
+
+use crate::admin::report::NodeInfo;
+use crate::clients::api::{BodyLimits, ClientApi};
+use crate::clients::current_n::CurrentN;
+use crate::clients::port::{ClientPort, Protocol};
+use crate::config::Settings;
+use crate::connection_limiter::ConnectionLimiter;
+use crate::lifecycle::degraded;
+use crate::lifecycle::stop::StopSignal;
+use crate::metrics::Metrics;
+use crate::metrics::counters::CounterHistory;
+use crate::metrics::rejections::Rejections;
+use crate::metrics::slow_requests::SlowRequests;
+use crate::peers::Peers;
+use crate::peers::generation::base_name;
+use crate::peers::handshake::Credentials;
+use crate::peers::inquiry::SURVEYS_MAX;
+use crate::peers::listener::{self, Inbox};
+use crate::peers::saved_cluster::SavedCluster;
+use crate::planted_bugs::PlantedBug;
+use crate::runtime::{self, Clock, JoinSet};
+use crate::security::{Gate, SharedPolicy};
+use crate::server::events::EventLog;
+use crate::server::flight::Flight;
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
+use crate::tls::{Certificates, Transport};
+
+const NODE_REQUESTS_MAX: usize = 16;
+/// The maximum time that a stopping node waits for its clients: for running requests to finish, and for connections to
+/// close.
+const CLIENTS_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// The node's data was not changed, unless the error of the store says otherwise.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    #[error("{key} = \"{address}\": cannot listen: {source}")]
+    Listen { key: &'static str, address: SocketAddr, source: io::Error },
+    #[error("data: {0}")]
+    Store(OpenError),
+    /// [`rebuild`] recovers what can be read.
+    #[error("data: blocks of the engine fail their checksums")]
+    Damaged,
+    #[error(
+        "{key} = {asked}: this node's cluster was founded with {key} = {kept}, which cannot change{}",
+        raise_advice(key)
+    )]
+    Shape { key: &'static str, asked: u32, kept: u32 },
+    #[error("tls: {0}")]
+    Tls(String),
+    #[error("client_tls: {0}")]
+    ClientTls(String),
+    #[error("security: {0}")]
+    Security(String),
+    #[error("cannot start the store's threads: {0}")]
+    Threads(io::Error),
+}
+
+fn raise_advice(key: &str) -> &'static str {
+    if key == "n" { "; `cartwheel cluster raise-n` gives each key more copies" } else { "" }
+}
+
+impl StartError {
+    /// If the disk is full or fails, the node can start as soon as the disk works again.
+    pub fn is_disk_problem(&self) -> bool {
+        matches!(self, Self::Store(error) if error.is_disk_problem())
+    }
+}
+
+/// The reason why a running node stopped without a request to stop.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// Everything that was acknowledged is durable. The store refuses every operation until a restart
+    /// opens it again, so a node that went on would answer every request at once with an error.
+    #[error("the store failed")]
+    StoreFailed,
+    /// The data directory is an old copy: peers have seen a later boot of this store. The copy may contain data that
+    /// has been deleted since.
+    #[error(
+        "its data lacks writes that it had at start {seen}: it is an old copy, or its disk has lost data; this was start {number}"
+    )]
+    Outdated { seen: u64, number: u64 },
+    /// The node has no data, and its name has left the cluster. It can join again under the name of this generation.
+    #[error("its name has left the cluster; it can join again as {0}")]
+    Gone(String),
+    /// The node has a bug, or a contract was broken. If the node had continued, it could have acknowledged writes that
+    /// are not durable.
+    #[error("the node broke down: {0}")]
+    Broken(String),
+    /// No acknowledged write is lost.
+    #[error("the store was not closed cleanly: {0}")]
+    Close(String),
+}
+
+pub struct RunningNode {
+    pub http: SocketAddr,
+    pub https: Option<SocketAddr>,
+    pub pb: Option<SocketAddr>,
+    pub peer: SocketAddr,
+    stop: watch::Sender<bool>,
+    server_stop: watch::Sender<bool>,
+    server: JoinHandle<Result<StoreHandle, RunError>>,
+    clients: JoinHandle<()>,
+    /// The task that accepts connections from peers. The tasks that send messages to peers belong to the server task.
+    listener: JoinHandle<()>,
+    /// The tasks that reload changed files. They end when this value is dropped.
+    _watchers: JoinSet<()>,
+}
+
+/// Binds all addresses first, and only then opens the store. If the same node is started twice, the second start
+/// therefore fails before it touches any data.
+///
+/// The future is boxed, so that the whole node is compiled with this crate. The caller's crate would otherwise compile
+/// its code again, and run it with the caller's optimization.
+pub fn start(settings: Settings) -> Pin<Box<dyn Future<Output = Result<RunningNode, StartError>> + Send>> {
+    Box::pin(bind_and_open(settings.of_data()))
+}
+
+async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
+    let http = listen("http", settings.file.http).await?;
+    let peer = listen("peer", settings.file.peer).await?;
+    let https = listen_if_set("https", settings.file.https).await?;
+    let pb = listen_if_set("pb", settings.file.pb).await?;
+    let (tls, gate) = open_security(&settings)?;
+    let watchers = watch(&tls, &gate);
+    let security = gate.shared.clone();
+    let (completion_sender, completions) = mpsc::unbounded_channel();
+    let opening = open_in_background(settings.clone(), completion_sender);
+    let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
+    let credentials = Arc::new(credentials(&settings, &boot, tls.peers.clone()));
+    let rejections = Arc::new(Rejections::default());
+    let (client_calls, calls) = ClientCall::channel(settings.core.requests_max);
+    let (peer_inputs, messages) = mpsc::channel(MESSAGES_MAX);
+    let peers = Peers::of(&settings, Arc::clone(&credentials), peer_inputs.clone());
+    let (node_requests, requests) = mpsc::channel(NODE_REQUESTS_MAX);
+    let (stop, stop_signal) = StopSignal::channel();
+    let (server_stop, server_signal) = StopSignal::channel();
+    let file = &settings.file;
+    let body_timeout = Duration::from_millis(file.body_timeout_ms);
+    let current_n = CurrentN::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
+    let api = Arc::new(ClientApi {
+        client_calls,
+        node_requests,
+        inspector: store.inspector(),
+        damaged_files: Arc::clone(&settings.damaged_files),
+        inspecting: Arc::new(Semaphore::new(1)),
+        defaults: current_n.clone(),
+        node: file.node.clone(),
+        metrics: Metrics::new(),
+        surveys: Semaphore::new(SURVEYS_MAX),
+        backups: file.backups.clone(),
+        bodies: BodyLimits::new(file.body_bytes_max as usize, file.bodies_bytes_max as usize, body_timeout),
+        gate: Arc::new(gate),
+        web_origins: file.web_origins.iter().filter_map(|origin| origin.parse().ok()).collect(),
+        rejections: Arc::clone(&rejections),
+        certificates: tls.clone(),
+        header_bytes_max: file.header_bytes_max as usize,
+        header_timeout: Duration::from_millis(file.header_timeout_ms),
+    });
+    let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
+    let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
+    let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
+    let server = server(&settings, boot, store, peers, security, current_n);
+    let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
+    let (https_address, pb_address) = (address_of(&https), address_of(&pb));
+    let http_address = http.local_addr().unwrap_or(file.http);
+    let limiter = ConnectionLimiter::new(file.connections_max, file.connections_max as usize);
+    let port = |protocol, listener: Option<TcpListener>, tls| {
+        listener.map(|listener| ClientPort { protocol, listener, tls, limiter: Arc::clone(&limiter) })
+    };
+    let ports = [
+        port(Protocol::Http, Some(http), Transport::default()),
+        port(Protocol::Http, https, tls.clients.clone()),
+        port(Protocol::ProtocolBuffers, pb, tls.clients),
+    ];
+    Ok(RunningNode {
+        http: http_address,
+        https: https_address,
+        pb: pb_address,
+        peer: peer.local_addr().unwrap_or(file.peer),
+        server: tokio::spawn(server.run(inputs)),
+        clients: tokio::spawn(serve(ports, api, stop_signal)),
+        listener: tokio::spawn(listener::run(peer, inbox)),
+        stop,
+        server_stop,
+        _watchers: watchers,
+    })
+}
+
+/// Starts the tasks that reload certificates and users when their files change.
+fn watch(tls: &Certificates, gate: &Gate) -> JoinSet<()> {
+    let mut watchers = JoinSet::new();
+    watchers.spawn(tls.peers.clone().watch());
+    watchers.spawn(tls.clients.clone().watch());
+    if let Some(users) = gate.file.clone() {
+        watchers.spawn(users.watch());
+    }
+    watchers
+}
+
+async fn serve(ports: [Option<ClientPort>; 3], api: Arc<ClientApi>, stop: StopSignal) {
+    let [http, https, pb] = ports.map(|port| {
+        let (api, stop) = (Arc::clone(&api), stop.clone());
+        async move {
+            if let Some(port) = port {
+                port.serve(api, stop).await;
+            }
+        }
+    });
+    tokio::join!(http, https, pb);
+}
+
+/// Checks the files that the configuration names, such as certificates and users, as a start of the node would. Unlike
+/// a start, it also fails if a certificate would be refused, for example by peers.
+pub fn check_files(settings: &Settings) -> Result<(), StartError> {
+    let (Certificates { peers, clients }, _) = open_security(settings)?;
+    peers.problem().map_or(Ok(()), |why| Err(StartError::Tls(why)))?;
+    clients.problem().map_or(Ok(()), |why| Err(StartError::ClientTls(why)))
+}
+
+fn open_security(settings: &Settings) -> Result<(Certificates, Gate), StartError> {
+    let file = &settings.file;
+    let peers = Transport::for_peers(file.tls.as_ref(), base_name(&file.node)).map_err(StartError::Tls)?;
+    let clients = Transport::for_clients(file.client_tls.as_ref()).map_err(StartError::ClientTls)?;
+    let gate = Gate::open(file.security.as_deref()).map_err(StartError::Security)?;
+    Ok((Certificates { peers, clients }, gate))
+}
+
+/// Moves the data of a stopped node aside, so that its next start begins on an empty disk. It returns the new path of
+/// the data. After an error, the data is where it was.
+pub fn set_aside(settings: &Settings) -> io::Result<PathBuf> {
+    Store::set_aside(&settings.file.data)
+}
+
+fn credentials(settings: &Settings, boot: &Boot, tls: Transport) -> Credentials {
+    Credentials {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+        shape: settings.file.shape_text(),
+        address: settings.core.contact.address.clone(),
+        boot: Some(BootId { store: boot.store, life: boot.life() }),
+        saved_cluster: SavedCluster::new(boot.cluster.clone()),
+        tls,
+        ..Credentials::default()
+    }
+}
+
+/// Checks that the configuration does not change a setting that was fixed when the cluster was founded.
+fn check_shape(settings: &Settings, cluster: &Cluster) -> Result<(), StartError> {
+    let (file, kept) = (&settings.file, cluster.ring.partitions());
+    for (key, asked, kept) in [("partitions", file.partitions, kept), ("n", file.n.into(), cluster.n.into())]
+    {
+        if asked != kept {
+            return Err(StartError::Shape { key, asked, kept });
+        }
+    }
+    Ok(())
+}
+
+async fn listen(key: &'static str, address: SocketAddr) -> Result<TcpListener, StartError> {
+    TcpListener::bind(address).await.map_err(|source| StartError::Listen { key, address, source })
+}
+
+async fn listen_if_set(
+    key: &'static str,
+    address: Option<SocketAddr>,
+) -> Result<Option<TcpListener>, StartError> {
+    let Some(address) = address else { return Ok(None) };
+    listen(key, address).await.map(Some)
+}
+
+/// Recovers the readable part of a stopped node's damaged data. After its next start, the node is treated as one that
+/// has lost data, and fetches what it is missing. The function returns a summary for people. After an error, the data
+/// is unchanged.
+pub fn rebuild(settings: &Settings) -> Result<String, StartError> {
+    let settings = &settings.clone().of_data();
+    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
+    let RebuildReport { records, gaps, kept_as } = Store::rebuild(&settings.file.data, &identity)?;
+    let kept_as = kept_as.display();
+    Ok(format!("{records} records could be read, with {gaps} gaps; the damaged engine is kept as {kept_as}"))
+}
+
+impl From<OpenError> for StartError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Blocks { .. } => Self::Damaged,
+            other => Self::Store(other),
+        }
+    }
+}
+
+/// Opens the store on a thread of its own, because a large or damaged store takes minutes.
+async fn open_in_background(
+    settings: Settings,
+    completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
+) -> Result<(Boot, StoreHandle), StartError> {
+    let storage_failures = Arc::clone(&settings.storage_failures);
+    let opened = runtime::blocking(move || open(&settings, completion_sender)).await;
+    let opened = opened.unwrap_or_else(|error| panic!("the store could not be opened: {error}"));
+    if matches!(opened, Err(StartError::Store(_))) {
+        storage_failures.fetch_add(1, Ordering::Relaxed);
+    }
+    opened
+}
+
+pub(crate) fn open_store(settings: &Settings) -> Result<OpenedStore, OpenError> {
+    let identity = Identity { cluster: settings.file.cluster.clone(), node: settings.file.node.clone() };
+    let indexing = Indexing { version: index::INDEXER_VERSION, indexer: index::entries };
+    let opened = Store::open_indexed(&settings.file.data, &identity, indexing)?;
+    opened.keep_free(settings.file.disk_reserve_bytes);
+    Ok(opened)
+}
+
+fn open(
+    settings: &Settings,
+    completion_sender: mpsc::UnboundedSender<Vec<StorageCompletion>>,
+) -> Result<(Boot, StoreHandle), StartError> {
+    let mut opened = open_store(settings)?;
+    let interval = Some(Duration::from_millis(settings.file.scrub_interval_ms)).filter(|it| !it.is_zero());
+    opened
+        .scrub_regularly(ScrubSettings { interval, bytes_per_second: settings.file.scrub_bytes_per_second });
+    opened.count_damage_in(Arc::clone(&settings.damaged_files));
+    let cluster = opened.cluster.take();
+    cluster.as_ref().map_or(Ok(()), |cluster| check_shape(settings, cluster))?;
+    if settings.planted_bug == Some(PlantedBug::HintScanSkipped) {
+        opened.hint_totals.clear();
+    }
+    let boot = Boot {
+        store: opened.store,
+        number: opened.number,
+        continuous_since: opened.continuous_since,
+        owed: opened.hint_totals.clone(),
+        cluster: cluster.map(Arc::new),
+        seed: runtime::random(),
+    };
+    let on_completions = move |completions| drop(completion_sender.send(completions));
+    let store = runtime::start_store(opened, settings.file.partitions, on_completions);
+    Ok((boot, store.map_err(StartError::Threads)?))
+}
+
+fn server(
+    settings: &Settings,
+    boot: Boot,
+    store: StoreHandle,
+    peers: Peers,
+    security: SharedPolicy,
+    current_n: CurrentN,
+) -> Server {
+    if boot.cluster.is_none() && !settings.file.is_founder() {
+        let node = &settings.file.node;
+        tracing::info!(node, "not a member yet: the node contacts the members, and waits to join");
+    }
+    if settings.file.riak_defaults {
+        tracing::warn!(
+            "riak_defaults: an untyped bucket shows only one of several concurrent writes, and the next write discards the others, even \
+             if acknowledged; set allow_mult = true to keep them (docs/use/bucket-types.md)"
+        );
+    }
+    let clock = Clock::start();
+    let mut out = Outbox::new();
+    let about = NodeInfo {
+        cluster: settings.file.cluster.clone(),
+        node: settings.file.node.clone(),
+        node_id: format!("{:016x}", settings.core.node.0),
+        store: format!("{:016x}", boot.store.0),
+        boot: boot.number,
+        continuous_since: boot.continuous_since,
+    };
+    let now = clock.now();
+    let node = Node::new(settings.core.clone(), boot.clone(), now, &mut out);
+    // Publish users and grants before the node answers its first client.
+    security.publish(node.status().cluster(), &settings.file.data);
+    let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));
+    if saved_status == Some(Some(MemberStatus::Removed)) {
+        tracing::warn!(
+            "this node was removed, so it refuses clients; stop it, and empty its data directory if it is to join again"
+        );
+    }
+    let may_rejoin = matches!(saved_status, None | Some(Some(MemberStatus::Left)));
+    let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
+    Server {
+        node,
+        current_n,
+        may_rejoin,
+        lists_only_itself: settings.core.founders == [settings.core.node],
+        flight,
+        clock,
+        now,
+        out,
+        store,
+        peers,
+        about,
+        counters: CounterHistory::new(Arc::clone(&settings.storage_failures)),
+        events: EventLog::new(settings.core.node),
+        slow: SlowRequests::new(settings.file.slow_request_ms),
+        admin_calls: BTreeMap::new(),
+        listings: BTreeMap::new(),
+        calls: BTreeMap::new(),
+        next_call: 0,
+        storage_requests: Vec::new(),
+        cached_reads: VecDeque::new(),
+        stop_reason: None,
+        has_logged_ready: false,
+        planted_bug: settings.planted_bug,
+        security,
+        data: settings.file.data.clone(),
+    }
+}
+
+impl RunningNode {
+    /// Runs until `stop` completes, and then stops the node in order: it accepts no new requests, lets running
+    /// requests finish, disconnects from peers, and closes the store. It fails if the node had stopped by itself
+    /// before, or if the store could not be closed cleanly.
+    pub async fn run_until(mut self, stop: impl Future<Output = ()>) -> Result<(), RunError> {
+        tokio::select! {
+            result = &mut self.server => {
+                let error = run_error(result);
+                // Close the node's addresses, so that the node can be started again.
+                for task in [self.clients, self.listener] {
+                    task.abort();
+                    _ = task.await;
+                }
+                return Err(error);
+            }
+            () = stop => {}
+        }
+        tracing::info!("stopping");
+        self.stop.send_replace(true);
+        if timeout(CLIENTS_TIMEOUT, &mut self.clients).await.is_err() {
+            tracing::warn!("clients are still connected; disconnecting them");
+            self.clients.abort();
+        }
+        self.server_stop.send_replace(true);
+        let store = match self.server.await {
+            Ok(Ok(store)) => store,
+            result => return Err(run_error(result)),
+        };
+        self.listener.abort();
+        let closed = runtime::blocking(move || store.close().map_err(|error| error.to_string())).await;
+        closed.unwrap_or_else(|error| Err(error.to_string())).map_err(RunError::Close)
+    }
+}
+
+fn run_error(result: Result<Result<StoreHandle, RunError>, JoinError>) -> RunError {
+    match result {
+        Ok(Ok(_)) => RunError::Broken("it stopped without being told to".to_owned()),
+        Ok(Err(error)) => error,
+        Err(error) => RunError::Broken(error.to_string()),
+    }
+}

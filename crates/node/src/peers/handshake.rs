@@ -1,0 +1,477 @@
+//! Implements the handshake of a peer connection. It checks the names and the cluster of both nodes, and agrees on a
+//! version of the protocol.
+//!
+//! The caller sends [`MAGIC`] and a frame with a [`Hello`]. The called node answers with [`MAGIC`] and a frame with an
+//! [`Answer`], and closes the connection if it refuses the caller. After a successful handshake only the caller sends
+//! frames, with one message each, unless it has come for an [inquiry](crate::peers::inquiry).
+
+use std::io;
+
+use bytes::BytesMut;
+use cartwheel_core::id::{ClusterId, NodeId, StoreId};
+use cartwheel_core::membership::{BootConflict, BootId};
+use cartwheel_wire::limits::NAME_BYTES_MAX;
+use prost::Message;
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+
+use crate::connection_limiter::EVICTED;
+use crate::peers::callers::CallerTable;
+use crate::peers::frame::{self, FrameError, FrameReader};
+use crate::peers::saved_cluster::SavedCluster;
+use crate::tls::{Proof, Transport};
+
+/// The first bytes of the protocol. HTTP and other protocols never start with them.
+const MAGIC: [u8; 8] = *b"\x89cwheel\n";
+/// The first byte of a TLS connection: a handshake, or an alert because the other side expected a TLS handshake.
+const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
+const VERSIONS: std::ops::RangeInclusive<u32> = 1..=1;
+/// This limit applies to each handshake frame, before the caller is known.
+pub(crate) const HELLO_BYTES_MAX: usize = 4096;
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Hello {
+    #[prost(uint32, tag = "1")]
+    version_min: u32,
+    #[prost(uint32, tag = "2")]
+    version_max: u32,
+    #[prost(string, tag = "3")]
+    cluster: String,
+    #[prost(string, tag = "4")]
+    node: String,
+    #[prost(string, tag = "5")]
+    callee: String,
+    /// The caller's view of the settings that never change in a cluster.
+    #[prost(string, tag = "6")]
+    shape: String,
+    /// Without the caller's addresses, the called node could not answer a new node.
+    #[prost(string, tag = "7")]
+    address: String,
+    /// Older releases send neither `store` nor `life`, the random number of the boot.
+    #[prost(fixed64, optional, tag = "8")]
+    store: Option<u64>,
+    #[prost(fixed64, optional, tag = "9")]
+    life: Option<u64>,
+    /// The caller sends the identity of its cluster once that identity is settled.
+    #[prost(fixed64, optional, tag = "10")]
+    cluster_id: Option<u64>,
+    #[prost(bool, tag = "11")]
+    is_inquiry: bool,
+}
+
+/// The purpose for which a node calls another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Messages,
+    Inquiry,
+}
+
+impl Hello {
+    fn boot(&self) -> Option<BootId> {
+        let (store, life) = self.store.zip(self.life)?;
+        Some(BootId { store: StoreId(store), life })
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Caller {
+    pub name: String,
+    /// The addresses that the caller has reported, as text.
+    pub address: String,
+    /// Older releases do not report their boot.
+    pub boot: Option<BootId>,
+    pub intent: Intent,
+}
+
+/// The called node sends either the agreed version or a refusal.
+#[derive(Clone, PartialEq, Eq, Message)]
+struct Answer {
+    #[prost(uint32, optional, tag = "1")]
+    version: Option<u32>,
+    #[prost(string, tag = "2")]
+    refusal: String,
+    /// The boot of the caller's node that the called node accepts messages from instead.
+    #[prost(message, optional, tag = "3")]
+    occupied: Option<ActiveBoot>,
+    /// Older releases take every caller for one that sends messages.
+    #[prost(bool, tag = "4")]
+    takes_inquiry: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+struct ActiveBoot {
+    #[prost(fixed64, tag = "1")]
+    store: u64,
+    #[prost(fixed64, tag = "2")]
+    life: u64,
+    #[prost(bool, tag = "3")]
+    is_proven: bool,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HandshakeError {
+    #[error(transparent)]
+    Frame(#[from] FrameError),
+    #[error("closed before the handshake was complete")]
+    Closed,
+    #[error("speaks another protocol")]
+    OtherProtocol,
+    #[error("speaks TLS; there is no [tls] in this node's configuration")]
+    SpeaksTls,
+    #[error("TLS: {0}")]
+    Tls(String),
+    #[error("handshake cannot be decoded: {0}")]
+    Decode(#[from] prost::DecodeError),
+    #[error("no handshake in time")]
+    TimedOut,
+    #[error("{EVICTED}")]
+    Evicted,
+    #[error("too many unknown nodes are connected; the limit is {max}")]
+    TooManyUnknown { max: usize },
+    #[error("refused: {0}")]
+    Refused(String),
+    /// This node accepts messages from another process that runs under the caller's name.
+    #[error("refused: {text}")]
+    CallerNameInUse { node: NodeId, text: String },
+    #[error("refused by the other side: {0}")]
+    RefusedByPeer(String),
+    /// The called node accepts messages from another process that runs under this node's name.
+    #[error("refused by the other side: {text}")]
+    OwnNameInUse { occupied: BootConflict, text: String },
+    /// The node closes the connection, to open another one or because the peer has left the cluster. This is not an
+    /// error.
+    #[error("closed: the peer was silent, changed its address, or left the cluster")]
+    Abandoned,
+    #[error("speaks peer protocol version {0}, which was not offered")]
+    Version(u32),
+    #[error("it runs an older release, which cannot be asked")]
+    NoInquiries,
+}
+
+impl HandshakeError {
+    pub fn is_refused_connection(&self) -> bool {
+        matches!(self, Self::Frame(FrameError::Io(error)) if error.kind() == io::ErrorKind::ConnectionRefused)
+    }
+}
+
+/// The identity of this node in handshakes. The handshake does not check whether a caller is a member, because a new
+/// node must be heard before it can become one.
+#[derive(Debug, Default)]
+pub(crate) struct Credentials {
+    pub cluster: String,
+    pub node: String,
+    /// The settings that never change in a cluster, as text. Nodes refuse each other if they differ: they would look
+    /// for keys in the wrong places.
+    pub shape: String,
+    pub address: String,
+    pub boot: Option<BootId>,
+    pub saved_cluster: SavedCluster,
+    pub callers: CallerTable,
+    pub tls: Transport,
+}
+
+impl Credentials {
+    /// Only tests and fuzzers use these credentials.
+    pub fn plain(cluster: &str, node: &str) -> Self {
+        Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
+    }
+
+    /// `callee` is the name of the node that should answer.
+    pub async fn call(
+        &self,
+        callee: &str,
+        intent: Intent,
+        reader: &mut FrameReader<impl AsyncRead + Unpin>,
+        writer: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<(), HandshakeError> {
+        let hello = Hello {
+            version_min: *VERSIONS.start(),
+            version_max: *VERSIONS.end(),
+            cluster: self.cluster.clone(),
+            node: self.node.clone(),
+            callee: callee.to_owned(),
+            shape: self.shape.clone(),
+            address: self.address.clone(),
+            store: self.boot.map(|own| own.store.0),
+            life: self.boot.map(|own| own.life),
+            cluster_id: self.saved_cluster.id().map(|id| id.0),
+            is_inquiry: intent == Intent::Inquiry,
+        };
+        send(writer, &hello).await?;
+        let answer: Answer = receive(reader).await?;
+        match (answer.version, answer.occupied) {
+            (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
+            (Some(version), _) if VERSIONS.contains(&version) => Ok(()),
+            (Some(version), _) => Err(HandshakeError::Version(version)),
+            (None, Some(ActiveBoot { store, life, is_proven })) => {
+                let occupied = BootConflict { by: BootId { store: StoreId(store), life }, is_proven };
+                Err(HandshakeError::OwnNameInUse { occupied, text: answer.refusal })
+            }
+            (None, None) => Err(HandshakeError::RefusedByPeer(answer.refusal)),
+        }
+    }
+
+    /// `proof` is what the caller has proven through TLS.
+    pub async fn answer(
+        &self,
+        proof: &Proof,
+        reader: &mut FrameReader<impl AsyncRead + Unpin>,
+        writer: &mut (impl AsyncWrite + Unpin),
+    ) -> Result<Caller, HandshakeError> {
+        let hello: Hello = receive(reader).await?;
+        let version = match self.admit(&hello, proof) {
+            Ok(version) => version,
+            Err(text) => {
+                send(writer, &Answer { refusal: text.clone(), ..Answer::default() }).await?;
+                return Err(HandshakeError::Refused(text));
+            }
+        };
+        // Refuse the caller if this node accepts messages from another process under the same name. Older releases do not
+        // report their boot, so they are not checked. An inquiry must not decide which process is accepted.
+        let (node, boot) = (NodeId::from_name(&hello.node), hello.boot().filter(|_| !hello.is_inquiry));
+        if let Some(Err(BootConflict { by, is_proven })) = boot.map(|boot| self.callers.admit(node, boot)) {
+            let text = format!(
+                "another process runs as {:?} and is connected here; a copy of its data must not run beside it",
+                hello.node
+            );
+            let occupied = Some(ActiveBoot { store: by.store.0, life: by.life, is_proven });
+            send(writer, &Answer { refusal: text.clone(), occupied, ..Answer::default() }).await?;
+            return Err(HandshakeError::CallerNameInUse { node, text });
+        }
+        send(
+            writer,
+            &Answer { version: Some(version), takes_inquiry: hello.is_inquiry, ..Answer::default() },
+        )
+        .await?;
+        let intent = if hello.is_inquiry { Intent::Inquiry } else { Intent::Messages };
+        Ok(Caller { name: hello.node, address: hello.address, boot, intent })
+    }
+
+    /// Returns the protocol version for this caller, or the reason to refuse it. The reason appears in the logs of both
+    /// sides.
+    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<u32, String> {
+        let Self { cluster, node, shape, .. } = self;
+        if hello.cluster != *cluster {
+            return Err(format!("cluster {:?} called cluster {cluster:?}", hello.cluster));
+        }
+        if hello.callee != *node {
+            return Err(format!("node {:?} was called here, but this is {node:?}", hello.callee));
+        }
+        if hello.node == *node || hello.node.is_empty() || hello.node.len() > NAME_BYTES_MAX {
+            return Err(format!("a node that calls itself {:?} called {node:?}", hello.node));
+        }
+        if !proof.proves_name(&hello.node) {
+            return Err(format!(
+                "the caller has no certificate for {:?}, but claims to be {:?}",
+                hello.node, hello.node
+            ));
+        }
+        if hello.shape != *shape {
+            return Err(format!("a node with {} called one with {shape}", hello.shape));
+        }
+        self.check_cluster_id(hello)?;
+        let version = hello.version_max.min(*VERSIONS.end());
+        if version < hello.version_min || !VERSIONS.contains(&version) {
+            let (min, max) = (hello.version_min, hello.version_max);
+            return Err(format!("peer protocol {min}..={max} is not within {VERSIONS:?}"));
+        }
+        Ok(version)
+    }
+
+    /// Refuses a node of another cluster with the same name.
+    ///
+    /// It only refuses if both sides are certain: each must know the settled identity of its cluster, and the caller's
+    /// store must never have been part of this cluster.
+    fn check_cluster_id(&self, hello: &Hello) -> Result<(), String> {
+        let (Some(ours), Some(theirs)) = (self.saved_cluster.id(), hello.cluster_id.map(ClusterId)) else {
+            return Ok(());
+        };
+        if ours == theirs || self.saved_cluster.knows_store(&hello.node, hello.boot()) {
+            return Ok(());
+        }
+        let name = &self.cluster;
+        Err(format!(
+            "two clusters are called {name:?}: a node of the one with identity {theirs} called one of {ours}"
+        ))
+    }
+}
+
+async fn send<W: AsyncWrite + Unpin>(writer: &mut W, message: &impl Message) -> Result<(), FrameError> {
+    let mut out = BytesMut::from(&MAGIC[..]);
+    // Do not limit the size here. The receiver refuses a message that is too long, and logs why.
+    frame::put(&mut out, usize::MAX, |out| _ = message.encode(out));
+    writer.write_all(&out).await?;
+    Ok(writer.flush().await?)
+}
+
+async fn receive<M: Message + Default>(
+    reader: &mut FrameReader<impl AsyncRead + Unpin>,
+) -> Result<M, HandshakeError> {
+    let [first] = reader.raw().await?;
+    if TLS_RECORDS.contains(&first) {
+        return Err(HandshakeError::SpeaksTls);
+    }
+    if first != MAGIC[0] || reader.raw::<7>().await? != MAGIC[1..] {
+        return Err(HandshakeError::OtherProtocol);
+    }
+    let payload = reader.next().await?.ok_or(HandshakeError::Closed)?;
+    Ok(M::decode(payload)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use super::*;
+    use cartwheel_core::id::NodeId;
+    use cartwheel_core::membership::{Cluster, LastBoot};
+    use cartwheel_core::ring::Ring;
+
+    const PLAIN: Proof = Proof::NoTls;
+
+    fn credentials(cluster: &str, node: &str) -> Credentials {
+        let (shape, address) = ("64 partitions".to_owned(), format!("peer={node}"));
+        Credentials { shape, address, ..Credentials::plain(cluster, node) }
+    }
+
+    async fn handshake(
+        caller: &Credentials,
+        name: &str,
+        callee: &Credentials,
+    ) -> (Result<(), String>, Result<Caller, String>) {
+        handshake_with(&PLAIN, caller, name, callee).await
+    }
+
+    async fn handshake_with(
+        proof: &Proof,
+        caller: &Credentials,
+        name: &str,
+        callee: &Credentials,
+    ) -> (Result<(), String>, Result<Caller, String>) {
+        let (here, there) = tokio::io::duplex(1024);
+        let ((here_in, mut here_out), (there_in, mut there_out)) =
+            (tokio::io::split(here), tokio::io::split(there));
+        let mut here_in = FrameReader::new(here_in, HELLO_BYTES_MAX);
+        let mut there_in = FrameReader::new(there_in, HELLO_BYTES_MAX);
+        let (here, there) = tokio::join!(
+            caller.call(name, Intent::Messages, &mut here_in, &mut here_out),
+            callee.answer(proof, &mut there_in, &mut there_out)
+        );
+        (here.map_err(|error| error.to_string()), there.map_err(|error| error.to_string()))
+    }
+
+    #[tokio::test]
+    async fn the_callee_learns_the_name_address_and_boot_of_the_caller() {
+        for boot in [None, Some(BootId { store: StoreId(7), life: 0 })] {
+            let caller = Credentials { boot, ..credentials("shop", "n1") };
+            let result = handshake(&caller, "n2", &credentials("shop", "n2")).await;
+            let caller = Caller {
+                name: "n1".to_owned(),
+                address: "peer=n1".to_owned(),
+                boot,
+                intent: Intent::Messages,
+            };
+            assert_eq!(result, (Ok(()), Ok(caller)));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_older_release_gets_no_question() {
+        let mut answer = Vec::new();
+        send(&mut answer, &Answer { version: Some(1), ..Answer::default() })
+            .await
+            .expect("the write succeeds");
+        let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
+        let result =
+            credentials("shop", "n1").call("n2", Intent::Inquiry, &mut reader, &mut Vec::new()).await;
+        assert!(matches!(result, Err(HandshakeError::NoInquiries)), "{result:?}");
+    }
+
+    #[tokio::test]
+    async fn both_sides_learn_the_reason_of_a_refusal() {
+        let n2 = credentials("shop", "n2");
+        let other_shape = Credentials { shape: "128 partitions".to_owned(), ..credentials("shop", "n1") };
+        for (caller, name, why) in [
+            (credentials("bank", "n1"), "n2", r#"cluster "bank" called cluster "shop""#),
+            (credentials("shop", "n2"), "n2", r#"a node that calls itself "n2" called "n2""#),
+            (credentials("shop", "n1"), "n3", r#"node "n3" was called here, but this is "n2""#),
+            (other_shape, "n2", "a node with 128 partitions called one with 64 partitions"),
+        ] {
+            let (here, there) = handshake(&caller, name, &n2).await;
+            assert_eq!(here, Err(format!("refused by the other side: {why}")));
+            assert_eq!(there, Err(format!("refused: {why}")));
+        }
+    }
+
+    /// Returns the saved state of a cluster with a settled identity. Different values of `name` give different
+    /// identities.
+    fn settled_cluster(name: &str) -> SavedCluster {
+        let n2 = NodeId::from_name("n2");
+        let ring = Ring::new(&[n2], 8, 1).expect("a ring");
+        let mut cluster = Cluster::founded(&[n2], ring, 1, &BTreeMap::new());
+        cluster.members.update(n2, |member| {
+            member.progress.seen = cluster.ring.version();
+            member.boots.insert(StoreId(7), LastBoot::new(1, 1));
+        });
+        let again = cluster.clone();
+        cluster.merge(&again);
+        cluster.rename(name);
+        SavedCluster::new(Some(Arc::new(cluster)))
+    }
+
+    #[tokio::test]
+    async fn clusters_of_the_same_name_refuse_each_other_once_both_identities_are_settled() {
+        let node = |name: &str, kept: &SavedCluster, store: u64| Credentials {
+            saved_cluster: kept.clone(),
+            boot: Some(BootId { store: StoreId(store), life: 1 }),
+            ..credentials("shop", name)
+        };
+        let (one, other, unsettled) =
+            (settled_cluster("one"), settled_cluster("other"), SavedCluster::default());
+        for (caller, callee) in [(&one, &one), (&one, &unsettled), (&unsettled, &one)] {
+            let (here, there) = handshake(&node("n1", caller, 1), "n2", &node("n2", callee, 7)).await;
+            assert!(here.is_ok() && there.is_ok(), "{there:?}");
+        }
+        let (here, there) = handshake(&node("n1", &one, 1), "n2", &node("n2", &other, 7)).await;
+        assert!(here.is_err_and(|why| why.starts_with("refused by the other side: two clusters are called")));
+        assert!(there.is_err_and(|why| why.starts_with("refused: two clusters are called \"shop\"")));
+        // The caller was a member on that store.
+        let (_, there) = handshake(&node("n2", &one, 7), "n1", &node("n1", &other, 1)).await;
+        assert!(there.is_ok(), "{there:?}");
+    }
+
+    #[tokio::test]
+    async fn the_certificate_must_name_the_caller() {
+        let (n1, n2) = (credentials("shop", "n1"), credentials("shop", "n2"));
+        let certificate = |names: &[&str]| Proof::Certificate {
+            common_name: Some("n1".to_owned()),
+            names: names.iter().copied().map(str::to_owned).collect(),
+        };
+        let (_, accepted) = handshake_with(&certificate(&["other", "n1"]), &n1, "n2", &n2).await;
+        assert_eq!(accepted.map(|caller| caller.name), Ok("n1".to_owned()));
+        for proof in [Proof::NoCertificate, certificate(&[]), certificate(&["n11", "*", "N1"])] {
+            let (here, there) = handshake_with(&proof, &n1, "n2", &n2).await;
+            let why = r#"the caller has no certificate for "n1", but claims to be "n1""#;
+            assert_eq!(here, Err(format!("refused by the other side: {why}")));
+            assert_eq!(there, Err(format!("refused: {why}")));
+        }
+    }
+
+    #[tokio::test]
+    async fn a_tls_caller_gets_an_error_of_its_own() {
+        for alert_or_hello in [&[0x15, 3, 3, 0, 2, 2, 70][..], &[0x16, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3]] {
+            let mut reader = FrameReader::new(alert_or_hello, HELLO_BYTES_MAX);
+            let result = credentials("shop", "n2").answer(&PLAIN, &mut reader, &mut Vec::new()).await;
+            assert!(matches!(result, Err(HandshakeError::SpeaksTls)), "{result:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_caller_with_another_protocol_gets_no_answer() {
+        let mut reader = FrameReader::new(&b"GET / HTTP/1.1\r\n\r\n"[..], HELLO_BYTES_MAX);
+        let mut sent = Vec::new();
+        let result = credentials("shop", "n2").answer(&PLAIN, &mut reader, &mut sent).await;
+        assert!(matches!(result, Err(HandshakeError::OtherProtocol)), "{result:?}");
+        assert!(sent.is_empty());
+    }
+}

@@ -1,0 +1,218 @@
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::MemberStatus;
+use cartwheel_core::ring::Token;
+use cartwheel_core::{Event, Key};
+use tokio::time::Instant;
+
+/// Events of single requests are logged only at the levels `debug` and `trace`.
+pub(crate) struct EventLog {
+    me: NodeId,
+    /// Nodes of other clusters that the log has already mentioned. It mentions each of these nodes only once, because
+    /// they keep sending messages.
+    foreign_nodes: BTreeSet<NodeId>,
+    failures: FailureCounter,
+    large_keys: LargeKeys,
+}
+
+/// Keys with large siblings that the log has already mentioned. The log does not mention them again for each put.
+struct LargeKeys {
+    tokens: BTreeSet<Token>,
+    since: Instant,
+}
+
+impl LargeKeys {
+    const TOKENS_MAX: usize = 10_000;
+    /// All keys are forgotten after this time. The log can then mention a key again, because its siblings may have been
+    /// merged and have grown again.
+    const FORGOTTEN_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
+
+    fn is_new(&mut self, key: &Key, now: Instant) -> bool {
+        if now - self.since >= Self::FORGOTTEN_AFTER || self.tokens.len() >= Self::TOKENS_MAX {
+            *self = Self { tokens: BTreeSet::new(), since: now };
+        }
+        self.tokens.insert(key.token())
+    }
+}
+
+/// With a full disk, thousands of store operations fail per second, so the log mentions them only from time to time.
+#[derive(Default)]
+struct FailureCounter {
+    count: u64,
+    last_line: Option<Instant>,
+}
+
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+impl FailureCounter {
+    /// If a new log line is due, the function returns the number of failures since the last line.
+    fn count(&mut self, now: Instant) -> Option<u64> {
+        self.count += 1;
+        let is_due = self.last_line.is_none_or(|last| now - last >= FAILURE_LOG_INTERVAL);
+        is_due.then(|| {
+            self.last_line = Some(now);
+            std::mem::take(&mut self.count)
+        })
+    }
+}
+
+impl EventLog {
+    pub fn new(me: NodeId) -> Self {
+        Self {
+            me,
+            foreign_nodes: BTreeSet::new(),
+            failures: FailureCounter::default(),
+            large_keys: LargeKeys { tokens: BTreeSet::new(), since: Instant::now() },
+        }
+    }
+
+    pub fn log(&mut self, event: &Event, name: impl Fn(NodeId) -> String) {
+        match event {
+            Event::Suspected { node } => {
+                tracing::warn!(node = name(*node), "suspected to be down: fallbacks take its place");
+            }
+            Event::Alive { node } => tracing::info!(node = name(*node), "alive again"),
+            Event::StorageFailed => {
+                self.log_failure("the store refused or failed; other nodes are asked instead");
+            }
+            Event::StoreStalled { .. } => {
+                self.log_failure("the disk hangs; other nodes coordinate the puts instead");
+            }
+            Event::OldCopy { seen, number } => {
+                tracing::error!(
+                    seen,
+                    number,
+                    "this data directory lacks writes that peers know it had: it is an old copy, or its disk lost data. The node takes no \
+                     requests, and puts the data aside once the other members hold all that they should"
+                );
+            }
+            Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
+            Event::RingChanged { version, phase } => {
+                let phase = phase.map_or("settled", crate::admin::cluster::phase_name);
+                tracing::info!(ring = %version, phase, "the ring changed");
+            }
+            Event::RingSuperseded { lost, by } => {
+                tracing::warn!(%lost, %by, "a concurrent commit replaced the ring of this node; review the plan");
+            }
+            Event::BackgroundThrottled { rate, p99 } => {
+                tracing::info!(rate, ?p99, "client requests are slow: background work is throttled");
+            }
+            Event::BackgroundRecovered => tracing::info!("background work runs at its full rate again"),
+            Event::PartitionRecovered { partition } => {
+                tracing::info!(partition = partition.0, "holds a partition again");
+            }
+            Event::RecordDamaged { key } => {
+                tracing::error!(%key, "a record fails its checksum; the node fetches it from the other homes");
+            }
+            Event::RecordMended { key } => {
+                tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
+            }
+            Event::OldDataKept => tracing::warn!(
+                "other members lack data too, so this node keeps its old or damaged data, and fetches the rest. Keys that were \
+                 deleted since may return"
+            ),
+            Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),
+            Event::LastWriteWins { bucket } => {
+                tracing::warn!(%bucket, "last_write_wins: concurrent writes are decided by clocks, acknowledged ones are lost");
+            }
+            Event::SiblingsLarge { key, bytes } => {
+                if self.large_keys.is_new(key, Instant::now()) {
+                    tracing::warn!(
+                        %key,
+                        bytes,
+                        "siblings pile up: clients write without the context of a read; at siblings_bytes_max such writes are \
+                         refused"
+                    );
+                }
+            }
+            Event::Foreign { node } => {
+                if self.foreign_nodes.len() < 1_024 && self.foreign_nodes.insert(*node) {
+                    tracing::warn!(
+                        node = name(*node),
+                        "ignoring a node of a cluster that was founded differently"
+                    );
+                }
+            }
+            other => log_request(other, name),
+        }
+    }
+
+    fn log_failure(&mut self, message: &str) {
+        if let Some(operations) = self.failures.count(Instant::now()) {
+            tracing::error!(operations, "{message}");
+        }
+    }
+
+    fn log_member_change(&self, node: NodeId, status: MemberStatus, name: impl Fn(NodeId) -> String) {
+        let (member, status_text) = (name(node), status.to_string());
+        match status {
+            _ if node != self.me => tracing::info!(member, status = status_text, "a member changed"),
+            MemberStatus::Removed => {
+                tracing::warn!(
+                    "this node was removed from the cluster: it refuses clients; stop it, and empty its data directory if it is to join again"
+                );
+            }
+            MemberStatus::Left => {
+                tracing::info!("this node has handed over its data and left the cluster; it may be stopped");
+            }
+            _ => tracing::info!(member, status = status_text, "this node changed"),
+        }
+    }
+}
+
+fn log_request(event: &Event, name: impl Fn(NodeId) -> String) {
+    let name = |node: &NodeId| name(*node);
+    match event {
+        Event::SloppyWrite { key } => tracing::debug!(%key, "sloppy write"),
+        Event::HintStored { home, key } => tracing::debug!(home = name(home), %key, "hint stored"),
+        Event::HintRefused { home, key } => {
+            tracing::debug!(home = name(home), %key, "hint refused: hint_bytes_max is reached");
+        }
+        Event::HintDelivered { home, key } => tracing::debug!(home = name(home), %key, "hint delivered"),
+        Event::HintRedirected { home, key } => tracing::debug!(home = name(home), %key, "hint redirected"),
+        Event::SiblingsRead { key, count } => tracing::debug!(%key, count, "siblings read"),
+        Event::ReadRepair { key, node } => tracing::debug!(node = name(node), %key, "read repair"),
+        Event::AntiEntropyRepair { key, peer } => {
+            tracing::debug!(peer = name(peer), %key, "anti-entropy repair");
+        }
+        Event::Forwarded { key, to } => tracing::trace!(to = name(to), %key, "forwarded"),
+        Event::RequestRepeated { request } => {
+            tracing::debug!(request = format!("{:032x}", request.0), "request repeated");
+        }
+        Event::PartitionReceived { partition } => {
+            tracing::debug!(partition = partition.0, "partition received");
+        }
+        Event::SiblingRefused { key, bytes } => tracing::debug!(%key, bytes, "a sibling refused"),
+        Event::HandedOver { key } => tracing::debug!(%key, "handed over"),
+        Event::Reaped { key } => tracing::debug!(%key, "reaped"),
+        other => tracing::info!(?other, "event"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_failures_is_logged_only_from_time_to_time() {
+        let (mut failures, now) = (FailureCounter::default(), Instant::now());
+        assert_eq!(failures.count(now), Some(1));
+        for _ in 0..1_000 {
+            assert_eq!(failures.count(now + Duration::from_secs(9)), None);
+        }
+        assert_eq!(failures.count(now + Duration::from_secs(10)), Some(1_001));
+        assert_eq!(failures.count(now + Duration::from_secs(11)), None);
+    }
+
+    #[test]
+    fn a_key_with_large_siblings_is_logged_once_a_day() {
+        let now = Instant::now();
+        let mut large_keys = LargeKeys { tokens: BTreeSet::new(), since: now };
+        let [cart, other] = [b"cart", b"kart"].map(|key| Key::new(b"carts", key));
+        assert!(large_keys.is_new(&cart, now) && large_keys.is_new(&other, now));
+        assert!(!large_keys.is_new(&cart, now + Duration::from_secs(3_600)));
+        assert!(large_keys.is_new(&cart, now + LargeKeys::FORGOTTEN_AFTER));
+    }
+}

@@ -1,0 +1,67 @@
+//! The same seed must give the same digest, on every machine and with any number of threads.
+
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::{Scenario, run, run_and_spell_out, swarm};
+
+/// The expected digests of swarm seeds. Every change of the core's behaviour changes them, whether it was intended or
+/// not. `just digests` accepts an intended change. A platform or a build profile with other digests is a bug.
+const FROZEN: &str = include_str!("../../../../ci/digests.txt");
+
+fn digest(seed: u64) -> String {
+    run(&swarm::scenario(seed), seed).trace_digest
+}
+
+#[test]
+fn equal_seeds_give_equal_reports_and_different_seeds_different_ones() {
+    let first = run(&swarm::scenario(7), 7);
+    assert_eq!(first, run(&swarm::scenario(7), 7));
+    assert_ne!(first.trace_digest, run(&swarm::scenario(7), 8).trace_digest);
+}
+
+#[test]
+fn the_number_of_threads_does_not_matter() {
+    let digests = |threads| {
+        let seen = std::sync::Mutex::new(Vec::new());
+        let note = |report: &cartwheel_sim::Report| {
+            seen.lock().unwrap().push((report.seed, report.trace_digest.clone()));
+            true
+        };
+        fuzz(0..20, threads, FailurePolicy::KeepGoing, swarm::scenario, note);
+        let mut seen = seen.into_inner().unwrap();
+        seen.sort();
+        seen
+    };
+    assert_eq!(digests(1), digests(2));
+}
+
+#[test]
+fn the_explicit_scenario_of_a_run_repeats_the_run() {
+    for seed in 0..10 {
+        let (report, explicit) = run_and_spell_out(&swarm::scenario(seed), seed);
+        assert!(!explicit.visit.is_empty() && explicit.nemesis.is_none());
+        let text = toml::to_string(&explicit).unwrap();
+        let again = run(&text.parse().unwrap(), seed);
+        assert_eq!(again.trace_digest, report.trace_digest, "swarm seed {seed}");
+    }
+}
+
+/// The scenarios cover all kinds of workloads, all ways to choose keys, and crashing clients.
+#[test]
+fn explicit_scenarios_repeat_runs_of_all_workloads() {
+    let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/workloads");
+    for entry in std::fs::read_dir(directory).unwrap() {
+        let file = entry.unwrap().path();
+        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let (report, explicit) = run_and_spell_out(&scenario, 5);
+        let again = run(&explicit.to_file().parse().unwrap(), 5);
+        assert_eq!(again.trace_digest, report.trace_digest, "{}", file.display());
+    }
+}
+
+#[test]
+fn digests_are_as_expected_in_every_build() {
+    for line in FROZEN.lines().take(4) {
+        let (seed, frozen) = line.split_once(' ').expect("a seed and its digest");
+        assert_eq!(digest(seed.parse().expect("a number")), frozen, "swarm seed {seed}");
+    }
+}

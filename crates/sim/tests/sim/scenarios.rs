@@ -1,0 +1,162 @@
+use std::path::{Path, PathBuf};
+
+use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::report::Promise;
+use cartwheel_sim::shrink::Symptom;
+use cartwheel_sim::{Report, Scenario, museum, run, swarm};
+
+fn directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
+}
+
+fn load(name: &str) -> Scenario {
+    load_file(&directory().join(name))
+}
+
+fn load_file(file: &Path) -> Scenario {
+    Scenario::load(file).unwrap_or_else(|error| panic!("{error}"))
+}
+
+fn files(directory: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(directory).expect("the directory is there");
+    let mut found: Vec<PathBuf> = entries
+        .map(|entry| entry.expect("an entry can be read").path())
+        .flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] })
+        .filter(|path| path.extension().is_some_and(|extension| extension == "toml"))
+        .collect();
+    found.sort();
+    found
+}
+
+#[test]
+fn every_file_holds_what_it_expects() {
+    let files = files(&directory());
+    assert!(files.len() >= 2, "the scenarios are where they should be: {files:?}");
+    for file in files {
+        let scenario = load_file(&file);
+        // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers run them by hand.
+        if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
+            let report = run(&scenario, 42);
+            assert!(report.expectations_hold, "{}:\n{report}", file.display());
+        }
+    }
+}
+
+#[test]
+fn data_types_have_the_result_of_all_operations() {
+    for name in ["counter", "set", "map", "random"] {
+        let scenario = load(&format!("datatypes/{name}.toml"));
+        let found = fuzz(0..4, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+        assert!(found.failures.is_empty(), "{}", found.failures[0]);
+    }
+}
+
+/// With the planted bug, a second coordinator counts an increment again if a client repeats it there.
+#[test]
+fn an_increment_that_is_counted_twice_is_found() {
+    let flaw = Some(Flaw::RetryNewCoordinator);
+    let scenario = Scenario { flaw, ..load("datatypes/counter.toml") };
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+    let text = found.failures.first().map(ToString::to_string).unwrap_or_default();
+    assert!(text.contains("Merged"), "{text}");
+}
+
+#[test]
+fn last_write_wins_loses_acknowledged_writes_and_the_report_explains_it() {
+    let report = run(&load("shopping-cart-lww.toml"), 42);
+    assert!(report.lost_writes > 0);
+    assert!(report.lost[0].contains("last-write-wins keeps the later clock"), "{}", report.lost[0]);
+}
+
+#[test]
+fn last_write_wins_in_one_bucket_loses_no_writes_in_others() {
+    for seed in [1, 2, 42] {
+        let report = run(&load("studies/one-bucket-lets-clocks-decide.toml"), seed);
+        assert!(!report.lost.is_empty());
+        assert!(report.lost.iter().all(|lost| lost.contains("carts-1/")), "{:#?}", report.lost);
+    }
+}
+
+#[test]
+fn the_scenario_and_the_swarm_find_a_coordinator_that_reuses_dots() {
+    let flaw = Some(Flaw::AmnesiaReusesActor);
+    let scenario = Scenario { flaw, ..load("shopping-cart.toml") };
+    let found = fuzz(0..100, 2, FailurePolicy::Stop, |_| scenario.clone(), |_| true);
+    assert!(!found.failures.is_empty(), "the cart scenario does not see the flaw");
+    let is_explained = |report: &Report| {
+        !report.expectations_hold
+            && report.lost.first().is_some_and(|lost| lost.contains("whose writer had never been shown it"))
+    };
+    let swarm = fuzz(
+        0..400,
+        2,
+        FailurePolicy::KeepGoing,
+        |seed| Scenario { flaw, ..swarm::scenario(seed) },
+        |report| !is_explained(report),
+    );
+    assert!(swarm.failures.iter().any(is_explained), "the swarm does not see the flaw lose a write");
+}
+
+/// Both the scenario and the swarm must find the bug. The swarm expects lost writes in buckets that return only one
+/// value, so the explanation must not name one of these.
+#[test]
+fn a_late_forward_that_undoes_a_later_write_is_found_and_explained() {
+    let flaw = Some(Flaw::LateForwardIsNew);
+    let scenario = load("regressions/late-forward-undoes-a-later-write.toml");
+    let report = run(&Scenario { flaw, ..scenario }, 1);
+    assert!(report.promises[&Promise::NoUndo].count > 0 && report.lost_writes == 1, "{report}");
+    let found =
+        fuzz(0..100, 2, FailurePolicy::Stop, |seed| Scenario { flaw, ..swarm::scenario(seed) }, |_| true);
+    let report = found.failures.first().expect("the swarm does not see the flaw");
+    let symptom = Symptom::of(report).expect("it is red");
+    let cause = symptom.cause(report);
+    assert!(cause.starts_with("One write of a client was stored as two (OncePerRequest): n"), "{cause}");
+}
+
+/// The scenario of each planted bug must be green without the bug. With the bug, the oracles for the broken promises
+/// must report it.
+#[test]
+fn the_expected_oracles_detect_each_planted_bug() {
+    let mut shown: Vec<String> = Vec::new();
+    for file in files(&directory().join("museum")) {
+        let piece =
+            museum::show(&load_file(&file)).unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
+        assert!(piece.is_as_expected(), "{piece:?}");
+        assert_eq!(file.file_stem().and_then(|name| name.to_str()), Some(piece.flaw.as_str()));
+        shown.push(piece.flaw);
+    }
+    let mut all: Vec<String> = Flaw::ALL.iter().map(Flaw::to_string).collect();
+    all.sort();
+    assert_eq!(shown, all, "each planted bug has a scenario");
+}
+
+/// Each of these scenarios shows the purpose of an oracle, a switch or a fault of the simulator. It must be green
+/// without its planted bug, and the oracle must report the bug.
+#[test]
+fn the_expected_oracles_detect_the_bugs_of_their_studies() {
+    let files = files(&directory().join("judges"));
+    assert!(!files.is_empty());
+    for file in files {
+        let study =
+            museum::show(&load_file(&file)).unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
+        assert!(study.is_as_expected(), "{study:?}");
+    }
+}
+
+#[test]
+fn regression_scenarios_are_red_without_their_mends() {
+    let pieces =
+        files(&directory().join("regressions")).into_iter().map(|file| museum::show(&load_file(&file)));
+    let pieces: Vec<_> = pieces.flatten().collect();
+    assert!(pieces.len() >= 7 && pieces.iter().all(|piece| piece.is_as_expected()), "{pieces:#?}");
+}
+
+#[test]
+fn the_general_swarm_is_green() {
+    let campaign = fuzz(0..150, 2, FailurePolicy::KeepGoing, swarm::scenario, |_| true);
+    assert_eq!(campaign.seeds, 150);
+    let failed: Vec<String> =
+        campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();
+    assert!(failed.is_empty(), "{failed:#?}");
+}

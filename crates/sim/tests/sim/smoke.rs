@@ -1,0 +1,89 @@
+//! Tests the whole protocol in a few seconds, with a few short seeds of the swarm and the scripted scenarios. All
+//! oracles must be satisfied, and the important mechanisms must have been used.
+//!
+//! `just mutants` runs this test against each mutant of the core that the core's own tests did not detect. The test
+//! compares no digests, because a change that breaks no promise is not a failure.
+
+use std::path::{Path, PathBuf};
+
+use cartwheel_sim::report::Counter;
+use cartwheel_sim::scenario::Span;
+use cartwheel_sim::{Report, Scenario, museum, run, swarm};
+
+fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios").join(directory);
+    let entries = std::fs::read_dir(directory).expect("the directory is there");
+    let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry can be read").path()).collect();
+    files.sort();
+    let load = |file: PathBuf| {
+        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        (file, scenario)
+    };
+    files.into_iter().map(load).collect()
+}
+
+fn check_expectations(directory: &str) {
+    for (file, scenario) in scenarios(directory) {
+        let report = run(&scenario, scenario.seed.unwrap_or(1));
+        assert!(report.expectations_hold, "{}:\n{report}", file.display());
+    }
+}
+
+#[test]
+fn the_cluster_survives_faults() {
+    check_expectations("faults");
+}
+
+#[test]
+fn the_cluster_survives_membership_changes() {
+    check_expectations("membership");
+}
+
+#[test]
+fn fixed_bugs_do_not_return() {
+    check_expectations("regressions");
+}
+
+#[test]
+fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
+    for (file, scenario) in scenarios("museum") {
+        let piece = museum::show(&scenario).expect("the planted bug is in the museum");
+        assert!(piece.is_as_expected(), "{}: {piece:?}", file.display());
+    }
+}
+
+/// The counters that the seeds below must reach together. A green run without any hints, for example, proves nothing
+/// about hints.
+const COUNTERS_REQUIRED: [Counter; 13] = [
+    Counter::HintsStored,
+    Counter::HintsRefused,
+    Counter::HintsDelivered,
+    Counter::HintsRedirected,
+    Counter::SloppyWrites,
+    Counter::ReadRepairs,
+    Counter::AntiEntropyRepairs,
+    Counter::SiblingReads,
+    Counter::RequestsRepeated,
+    Counter::RecordsHandedOver,
+    Counter::PartitionsReceived,
+    Counter::TombstonesReaped,
+    Counter::DigestReplies,
+];
+
+#[test]
+fn a_few_seeds_of_the_swarm_are_green_and_use_all_mechanisms() {
+    let short = |seed| {
+        let scenario = swarm::scenario(seed);
+        let duration = Span::from_ns(scenario.duration.ns() / 2);
+        Scenario { duration, ..scenario }
+    };
+    let reports: Vec<Report> = (12..42).map(|seed| run(&short(seed), seed)).collect();
+    for report in &reports {
+        assert!(report.expectations_hold, "swarm seed {}:\n{report}", report.seed);
+    }
+    for counter in COUNTERS_REQUIRED {
+        let times: u64 =
+            reports.iter().map(|report| report.counters.get(&counter).copied().unwrap_or(0)).sum();
+        assert!(times > 0, "no seed reaches {}", counter.name());
+    }
+}

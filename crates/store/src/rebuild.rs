@@ -1,0 +1,93 @@
+//! Rebuilds an engine whose tables of records cannot be opened: copies everything that can be read to a new engine.
+//!
+//! Nothing shows which keys a lost table held, so the whole store counts as a gap, and the next start [repairs](crate::repair)
+//! it. The damaged engine is kept, so that it can be examined.
+
+use std::path::{Path, PathBuf};
+
+use crate::database::{ALL_TOKENS, Builder, EngineError, Gaps, Keyspace, Remains};
+use crate::engine;
+use crate::error::OpenError;
+use crate::file_system::{remove_directory, rename, set_aside, sync_directory};
+use crate::identity::Identity;
+use crate::open::{Store, take_over};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RebuildReport {
+    pub records: u64,
+    /// The number of places at which records may be missing: lists of tables, and ranges of keys in a table.
+    pub gaps: u64,
+    /// The new path of the damaged engine.
+    pub kept_as: PathBuf,
+}
+
+impl Store {
+    /// Replaces a damaged engine ([`OpenError::Blocks`]) in the data directory `dir` with a new one that contains
+    /// everything that can still be read. No process may have the directory open. The next [`open`](Self::open) treats
+    /// the directory as one that has lost data. After an error, the damaged engine is still in its place.
+    pub fn rebuild(dir: &Path, identity: &Identity) -> Result<RebuildReport, OpenError> {
+        let (_lock, _) = take_over(dir, identity)?;
+        let (records, gaps) = make_copy(dir)?;
+        let kept_as = set_damaged_aside(dir)?;
+        install_copy(dir)?;
+        Ok(RebuildReport { records, gaps, kept_as })
+    }
+}
+
+/// Returns the path of a complete copy that has not taken the place of the damaged engine yet.
+fn copy_directory(dir: &Path) -> PathBuf {
+    dir.join("engine.salvaged")
+}
+
+/// Handles a rebuild that a crash has interrupted. If the damaged engine is already set aside, this installs the copy.
+/// Otherwise, it removes the copy: the damaged engine may get new writes, and the next rebuild copies it again.
+pub fn complete_interrupted(dir: &Path) -> Result<(), OpenError> {
+    let copy = copy_directory(dir);
+    match (copy.exists(), engine::exists(dir)?) {
+        (false, _) => Ok(()),
+        (true, true) => remove_directory(&copy).map_err(OpenError::io("remove", &copy)),
+        (true, false) => install_copy(dir),
+    }
+}
+
+/// Copies everything that can be read from the engine in `dir`. It returns the number of records and the number of
+/// gaps.
+pub fn make_copy(dir: &Path) -> Result<(u64, u64), OpenError> {
+    let (path, fresh) = (engine::directory(dir), engine::new_directory(dir));
+    let remains = Remains::open(&path).map_err(OpenError::engine(&path))?;
+    remove_directory(&fresh).map_err(OpenError::io("remove", &fresh))?;
+    let copy = || {
+        let copied = copy(&remains, &path, &fresh).map_err(OpenError::engine(&fresh))?;
+        rename(dir, &fresh, &copy_directory(dir))?;
+        Ok((copied, remains.gaps()))
+    };
+    copy().inspect_err(|_| {
+        // Usually there was too little space for the copy. The incomplete copy would leave none for other programs.
+        if let Err(error) = remove_directory(&fresh) {
+            tracing::warn!(path = %fresh.display(), %error, "the incomplete copy cannot be removed");
+        }
+    })
+}
+
+/// Returns the new path of the damaged engine.
+pub fn set_damaged_aside(dir: &Path) -> Result<PathBuf, OpenError> {
+    let path = engine::directory(dir);
+    let kept_as = set_aside(&path, "damaged").map_err(OpenError::io("rename", &path))?;
+    sync_directory(dir).map_err(OpenError::io("sync", dir))?;
+    Ok(kept_as)
+}
+
+fn install_copy(dir: &Path) -> Result<(), OpenError> {
+    rename(dir, &copy_directory(dir), &engine::directory(dir))
+}
+
+/// Copies the records and the log of removals to a new engine at `to`, and returns the number of records. The repair makes
+/// everything else anew.
+fn copy(remains: &Remains, from: &Path, to: &Path) -> Result<u64, EngineError> {
+    let (mut fresh, mut copied) = (Builder::new(to)?, 0);
+    fresh.add(Keyspace::Records, remains.records().inspect(|_| copied += 1))?;
+    fresh.copy_removals(from);
+    Gaps { tokens: vec![ALL_TOKENS], is_repaired: false, ..Gaps::read(from).unwrap_or_default() }
+        .write(to)?;
+    fresh.finish().map(|_| copied)
+}
