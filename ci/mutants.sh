@@ -60,6 +60,7 @@ pass() { # pass NAME PACKAGE TARGET OPTIONS... -- ARGUMENTS OF ITS TESTS
   shift 3
   # Every cargo command gets the package and the target. Otherwise cargo would build all tests of the core.
   cargo mutants --dir "$tree" --in-place --output "$out" --profile mutants --colors never --package cartwheel-core \
+    --exclude-re 'check_invariants|awaits_reply' \
     "${chosen[@]}" "${options[@]}" --test-package "$package" \
     --cargo-arg=--package="$package" --cargo-arg="$target" "$@" || status=$?
   # 2: mutants were missed. 3: tests timed out.

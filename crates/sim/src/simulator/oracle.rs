@@ -4,6 +4,7 @@
 //! Each promise is checked in its own file. The oracles also help `cartwheel-check` to explain what it finds.
 
 mod at_rest;
+mod client_view;
 mod cluster_snapshot;
 mod contexts;
 mod data_types;

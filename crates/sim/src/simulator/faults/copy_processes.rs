@@ -182,6 +182,7 @@ impl CopyProcesses {
         let Some(copy) = self.by_node.get_mut(&of) else { return };
         let mut outbox = Outbox::new();
         copy.node.handle(now, input, &mut outbox);
+        copy.node.check_invariants();
         self.execute_outputs(agenda, nodes, of, outbox);
     }
 

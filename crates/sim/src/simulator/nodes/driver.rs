@@ -109,6 +109,7 @@ impl Simulator<'_> {
         let mut outbox = mem::take(&mut self.nodes.outbox);
         let copy = self.audience.node_listener().is_some().then(|| Box::new(input.clone()));
         core.handle(now, input, &mut outbox);
+        core.check_invariants();
         if let (Some(listener), Some(input)) = (self.audience.node_listener(), &copy) {
             listener(NodeEvent::Heard {
                 node: node.index(),

@@ -10,7 +10,7 @@ use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::version::{Actor, Dot};
 use cartwheel_core::{Answer, Key};
 
-use super::{ClusterSnapshot, Findings, Promise, seconds};
+use super::{ClusterSnapshot, Findings, Promise, client_view, seconds};
 use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::Truth;
 
@@ -61,6 +61,7 @@ impl ContextOracle {
     ) {
         let Some(key) = self.calls.remove(&call) else { return };
         let Some(answer) = answer else { return };
+        client_view::check(snapshot.at_ns, call.0, &key, answer, findings);
         // The context of a bucket with one value is meant to cover the versions that it hides.
         if findings.one_value.period(&key).is_some() || self.writes.get(&key).is_none() {
             return;
