@@ -1,5 +1,7 @@
 //! Defines the state that all state machines of a node share, and the context in which they handle one input.
 
+mod planted_bugs;
+
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,13 +17,13 @@ use crate::bucket::EffectiveProps;
 use crate::config::{Boot, Config};
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
-use crate::id::{CallId, NodeId, OpId, StoreId};
+use crate::id::{CallId, NodeId, OpId};
 use crate::key::Key;
 use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
 use crate::message::{Message, ReplicaMessage};
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
-use crate::replica::{HintTotals, ReplicaServer, Update};
+use crate::replica::{HintTotals, Update};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::storage::{StorageOp, StorageRequest, Ticket};
 use crate::time::{Instant, Now, WallTime};
@@ -183,6 +185,12 @@ impl Env {
     pub fn is_unavailable(&self, node: NodeId) -> bool {
         self.liveness.is_suspected(node) || self.cluster.is_gone(node)
     }
+
+    pub fn check_invariants(&self) {
+        self.deadlines.check_invariants();
+        self.pending_storage.check_invariants();
+        self.hint_totals.check_invariants();
+    }
 }
 
 /// Returns the random 48-bit number from which this boot counts its actors. Another boot on an older copy of the store
@@ -249,11 +257,10 @@ impl Cx<'_> {
     pub fn mint_actor(&mut self) -> Actor {
         let node = self.me();
         if self.has(Flaw::AmnesiaReusesActor) {
-            return Actor { node, store: StoreId(0), boot: 0, sequence: 0 };
+            return planted_bugs::constant_actor(node);
         }
         if self.has(Flaw::ActorFromClock) {
-            let second = self.env.started_at.0 / 1_000_000;
-            return Actor { node: NodeId(0), store: StoreId(second), boot: 0, sequence: 0 };
+            return planted_bugs::actor_from_clock(self.env.started_at);
         }
         self.env.last_mint += 1;
         Actor { node, store: self.env.boot.store, boot: self.env.boot.number, sequence: self.env.last_mint }
@@ -351,7 +358,7 @@ impl Cx<'_> {
     // The function is inlined, because a call would copy the message once more.
     #[inline(always)]
     pub fn send(&mut self, to: NodeId, message: Message) {
-        debug_assert_ne!(to, self.me(), "a node does not talk to itself: {message:?}");
+        debug_assert_ne!(to, self.me(), "a node sends a message to itself: {message:?}");
         if matches!(message, Message::Replica(_) | Message::Forward(_)) && self.env.cluster.is_gone(to) {
             return;
         }
@@ -373,8 +380,7 @@ impl Cx<'_> {
 
     pub fn send_repair(&mut self, to: NodeId, op: OpId, key: Key, siblings: Siblings) {
         if self.has(Flaw::RepairTreatsMissingAsStale) {
-            let (owed, fence) = (None, ReplicaServer::UNFENCED);
-            return self.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
+            return self.send(to, planted_bugs::unfenced_write(op, key, siblings));
         }
         self.send_write(to, op, key, siblings, None);
     }

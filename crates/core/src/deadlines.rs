@@ -73,7 +73,7 @@ impl Deadlines {
     }
 
     #[inline]
-    fn first(&self) -> Option<&(Instant, Timer)> {
+    pub fn first(&self) -> Option<&(Instant, Timer)> {
         match (self.few.last(), self.others.first()) {
             (Some(one), Some(other)) => Some(one.min(other)),
             (one, other) => one.or(other),
@@ -84,6 +84,22 @@ impl Deadlines {
         let &(at, timer) = self.first().filter(|(at, _)| *at <= now)?;
         self.disarm(at, timer);
         Some(timer)
+    }
+
+    #[inline]
+    pub fn contains(&self, at: Instant, timer: Timer) -> bool {
+        self.few.iter().rev().any(|other| *other == (at, timer)) || self.others.contains(&(at, timer))
+    }
+
+    /// Searches only the list, so the result is always true on a busy node.
+    #[inline]
+    pub fn may_contain(&self, timer: Timer) -> bool {
+        !self.others.is_empty() || self.few.iter().any(|(_, other)| *other == timer)
+    }
+
+    pub fn check_invariants(&self) {
+        assert!(self.few.len() <= FEW_MAX, "the list of timers exceeds its limit");
+        assert!(self.few.is_sorted_by(|one, next| one.0 >= next.0), "the timers are out of order");
     }
 }
 

@@ -2,9 +2,14 @@
 //! the correct code prevents the bug.
 //!
 //! Only the simulator can set a planted bug, at run time. A real node has no setting for it.
+//!
+//! The files of the protocol only switch to a planted bug. A longer body is in a child module `planted_bugs`.
 
 use core::fmt;
 use core::str::FromStr;
+
+/// The fence of repairs under [`Flaw::RepairTreatsMissingAsStale`]. It passes every node that has this planted bug.
+pub(crate) const UNFENCED: u64 = u64::MAX;
 
 /// Defines the enum [`Flaw`], its lists, and the name of each planted bug on the command line and in scenario files.
 macro_rules! flaws {

@@ -76,6 +76,7 @@ mod deadlines;
 pub mod flaw;
 mod former_names;
 pub mod id;
+mod invariants;
 mod key;
 pub mod listing;
 pub mod membership;

@@ -2,6 +2,7 @@
 
 mod dispatch;
 mod forwards;
+mod invariants;
 mod listings;
 mod old_copy;
 mod storage;

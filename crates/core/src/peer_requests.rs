@@ -71,4 +71,12 @@ impl PeerRequests {
     pub fn end_all(&mut self, requester: Requester) {
         self.0.retain(|_, other| *other != requester);
     }
+
+    pub fn requester(&self, op: OpId) -> Option<Requester> {
+        self.0.get(&op).copied()
+    }
+
+    pub fn oldest(&self) -> Option<(OpId, Requester)> {
+        self.0.first_key_value().map(|(op, requester)| (*op, *requester))
+    }
 }

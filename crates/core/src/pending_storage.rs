@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::coordinator::LocalScan;
 use crate::id::{NodeId, OpId};
+use crate::invariants::SCAN_ENTRIES_MAX;
 use crate::key::Key;
 use crate::ring::Partition;
 use crate::storage::Ticket;
@@ -199,6 +200,30 @@ impl PendingStorage {
     pub fn value_bytes(&self) -> u64 {
         self.value_bytes
     }
+
+    pub fn waiters(&self) -> impl Iterator<Item = &Waiter> {
+        let unsynced = self.unsynced.iter().map(|(_, update)| &update.waiter);
+        self.waiting.iter().map(|(_, waiter, _)| waiter).chain(unsynced)
+    }
+
+    pub fn check_invariants(&self) {
+        if self.in_flight() > SCAN_ENTRIES_MAX {
+            return;
+        }
+        let (mut previous, mut updates, mut bytes) = (Ticket(0), 0, 0);
+        for (ticket, _, update) in &self.waiting {
+            assert!(previous < *ticket, "the storage requests are out of order");
+            previous = *ticket;
+            updates += usize::from(update.is_some());
+            bytes += update.as_ref().map_or(0, |update| update.value_bytes);
+        }
+        assert_eq!(self.updates_waiting, updates, "the count of waiting updates is wrong");
+        assert_eq!(self.value_bytes, bytes, "the total size of waiting updates is wrong");
+        assert!(
+            self.unsynced.iter().is_sorted_by(|one, next| one.0 < next.0),
+            "the unsynced updates are out of order"
+        );
+    }
 }
 
 #[cfg(test)]
@@ -226,7 +251,7 @@ mod tests {
         let (mut pending, key) = (PendingStorage::default(), Key::new(b"b", b"k"));
         let ticket = pending.issue(Waiter::Ignored, Some(WaitingUpdate { key: key.clone(), value_bytes: 0 }));
         assert!(pending.is_updating(&key));
-        let (waiter, key) = pending.complete_update(ticket).expect("it was asked for");
+        let (waiter, key) = pending.complete_update(ticket).expect("the request is pending");
         pending.await_sync(
             ticket,
             UnsyncedUpdate { waiter, homes_added: Vec::new(), bytes: 0, key: key.clone() },

@@ -9,6 +9,7 @@
 mod context;
 mod dot;
 mod expiry;
+mod planted_bugs;
 mod prune;
 mod siblings;
 mod undelete;
@@ -17,6 +18,7 @@ mod vector;
 pub use context::Context;
 pub use dot::{Actor, Dot};
 pub use expiry::Expiry;
-pub(crate) use prune::{pruned, pruned_by_counter};
+pub(crate) use planted_bugs::pruned_by_counter;
+pub(crate) use prune::pruned;
 pub use siblings::{Digest, Policy, SIBLINGS_MAX, Siblings, Value, Version};
 pub use vector::VersionVector;

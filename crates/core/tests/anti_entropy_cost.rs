@@ -50,7 +50,7 @@ fn next_record(before: Option<&Record>) -> Record {
         policy: Policy::KeepSiblings,
         flaw: None,
     };
-    update.apply(before).expect("a put applies").0.expect("and leaves a record")
+    update.apply(before).expect("a put applies").0.expect("the update leaves a record")
 }
 
 /// The data that both nodes start with. Each [`Peer`] stores only its differences from this.
@@ -113,7 +113,8 @@ impl Peer {
                 vec![StorageCompletion::LeafKeys { ticket, result: Ok(named.collect()) }]
             }
             StorageOp::Apply { key, update } => {
-                let (record, change) = update.apply(Some(self.record(common, &key))).expect("it applies");
+                let (record, change) =
+                    update.apply(Some(self.record(common, &key))).expect("the update is valid");
                 self.replace(common, key, record.expect("nothing is dropped here"));
                 let applied = StorageCompletion::Applied { ticket, result: Ok(Ok(change)) };
                 vec![applied, StorageCompletion::Synced { through: ticket }]
@@ -126,7 +127,7 @@ impl Peer {
             StorageOp::Occupied => vec![StorageCompletion::Occupied { ticket, result: Ok(Vec::new()) }],
             StorageOp::Names { .. } => unreachable!("nothing was deleted"),
             StorageOp::ScanExpired { .. } => unreachable!("nothing expires"),
-            StorageOp::Scan { .. } => unreachable!("nobody lists anything"),
+            StorageOp::Scan { .. } => unreachable!("the test starts no listing"),
         }
     }
 }
@@ -306,7 +307,7 @@ fn the_cost_of_a_hundred_differences_matches_the_theory_and_equal_trees_cost_the
         assert_eq!(
             again,
             Traffic { hashes: roots, roots, ..Traffic::default() },
-            "equal trees cost their roots"
+            "equal trees exchange only their roots"
         );
     }
     let (mean, expected_hashes) = (hashes as f64 / f64::from(rounds), expected_hashes());

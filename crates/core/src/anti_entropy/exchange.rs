@@ -33,6 +33,7 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::invariants::Inspection;
 use crate::key::Key;
 use crate::message::{AntiEntropyMessage, Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
@@ -444,6 +445,32 @@ impl Exchanges {
     fn schedule_next(&mut self, cx: &mut Cx) {
         if let Some(delay) = self.schedule.delay(cx) {
             cx.rearm(&mut self.timer, cx.time() + delay, Timer::AntiEntropy);
+        }
+    }
+
+    pub fn awaits_reply(&self, op: OpId) -> bool {
+        self.running.as_ref().is_some_and(|Exchange { repairs, .. }| {
+            repairs.reads.contains_key(&op) || repairs.writes.contains_key(&op)
+        })
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        let Some(exchange) = &self.running else { return };
+        assert!(exchange.peer != node.env.config.node, "a node runs an exchange with itself");
+        assert!(exchange.nodes_sent.len() <= NODES_PER_STEP, "an exchange compares too many hashes at once");
+        assert!(
+            exchange.repairs.reads.len() <= REPAIRS_PER_STEP,
+            "an exchange repairs too many keys at once"
+        );
+        if !node.has_timer(self.timer, Timer::AntiEntropy) {
+            let is_own = |waiter: &Waiter| matches!(waiter, Waiter::ExchangeHashes { op } | Waiter::ExchangeKeys { op, .. } if *op == exchange.op);
+            assert!(node.may_await_store(is_own), "an exchange has neither a timer nor a storage request");
+        }
+        if exchange.repairs.merges_in_flight > 0 {
+            assert!(
+                node.may_await_store(|waiter| *waiter == Waiter::ExchangeMerge { op: exchange.op }),
+                "an exchange waits for a merge that is not running"
+            );
         }
     }
 }

@@ -115,6 +115,6 @@ mod tests {
         let near = LatencySummary { p99: Duration::from_millis(45), count: 1_000 };
         assert_eq!(next_rate(500, near, limits), 500);
         let few = LatencySummary { p99: Duration::from_secs(5), count: ACCESSES_MIN - 1 };
-        assert_eq!(next_rate(500, few, limits), 500, "too few to brake for, too bad to let go");
+        assert_eq!(next_rate(500, few, limits), 500, "a few slow requests neither lower nor raise the rate");
     }
 }

@@ -473,17 +473,6 @@ impl Cluster {
         }
     }
 
-    /// Keeps a bucket's properties in `own` if those in this state have the same count. Only a planted bug does this.
-    pub(crate) fn keep_own_props_on_tie(&mut self, own: &Self) {
-        for (bucket, ours) in &own.props {
-            if let Some(register) = self.props.get_mut(bucket)
-                && register.count == ours.count
-            {
-                register.clone_from(ours);
-            }
-        }
-    }
-
     /// Returns the buckets for which last-write-wins was turned on since `before`. A bucket with an empty name stands
     /// for all buckets of its type.
     pub(crate) fn newly_last_write_wins<'a>(&'a self, before: &'a Self) -> impl Iterator<Item = Bucket> {

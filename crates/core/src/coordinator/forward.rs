@@ -14,6 +14,8 @@
 //!
 //! A node of an earlier release executes an offered put at once.
 
+mod planted_bugs;
+
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,7 +27,8 @@ use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
-use crate::id::{NodeId, OpId, RequestId};
+use crate::id::{NodeId, OpId};
+use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::message::{ForwardMessage, LivenessMessage, Message, ReplicaMessage};
 use crate::peer_requests::Requester;
@@ -221,11 +224,10 @@ impl ForwardedPuts {
             cx.record_missed_reply(silent, forward.sent_at);
             let member = cx.env.cluster.members.get(&silent);
             let awaits_permission = member.is_some_and(|member| member.contact.value.knows_offers());
-            forward.put.may_be_done |= !awaits_permission || skips_handshake(cx);
+            forward.put.may_be_done |= !awaits_permission || planted_bugs::skips_handshake(cx);
         }
         if cx.has(Flaw::RetryNewCoordinator) {
-            let request = RequestId(u128::from(cx.random()) << 64);
-            Arc::make_mut(&mut forward.put.write).request = request;
+            planted_bugs::change_request_id(cx, &mut forward.put);
         }
         if forward.candidates.is_empty() {
             // The offers may have been lost.
@@ -265,34 +267,58 @@ impl ForwardedPuts {
         cx.disarm(forward.timer_at, Timer::Forward(op));
         Some(forward)
     }
+
+    pub fn contains(&self, op: OpId) -> bool {
+        self.running.contains_key(&op)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        for (&op, forward) in ends(&self.running) {
+            assert!(node.has_timer(forward.timer_at, Timer::Forward(op)), "a forward has no timer");
+            assert!(
+                forward.timer_at <= forward.put.expires_at,
+                "the timer of a forward is later than its time limit"
+            );
+            assert!(node.routes_replies(op, Requester::Forwards), "replies do not reach a forward");
+            if let Some(chosen) = &forward.coordinator {
+                assert!(!forward.undecided.contains(&chosen.node), "a coordinator still has an open offer");
+                assert!(!forward.candidates.contains(&chosen.node), "a coordinator is still a candidate");
+            } else {
+                assert!(
+                    !forward.undecided.is_empty(),
+                    "a forward has neither a coordinator nor an open offer"
+                );
+            }
+        }
+    }
 }
 
 impl ForwardedPut {
     fn offer(&mut self, cx: &mut Cx, op: OpId, to: NodeId) {
+        assert!(self.coordinator.is_none(), "a put that has a coordinator is offered again");
         self.undecided.retain(|node| *node != to);
         self.undecided.push(to);
         let PutRequest { key, write, needs, expires_at, .. } = &self.put;
         let (request, key, needs, value) = (write.request, key.clone(), *needs, write.value.clone());
         let (context, time_left) = (write.context.forwarded(write.written_at), expires_at.since(cx.time()));
         cx.event(Event::Forwarded { key: key.clone(), to });
-        let message = if skips_handshake(cx) {
-            ForwardMessage::Request {
-                op,
-                request,
-                key,
-                context,
-                value,
-                needs,
-                time_left,
-                expiry: write.expiry,
-            }
-        } else {
-            ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry: write.expiry }
+        let offer = ForwardMessage::Offer {
+            op,
+            request,
+            key,
+            context,
+            value,
+            needs,
+            time_left,
+            expiry: write.expiry,
         };
+        let message =
+            if planted_bugs::skips_handshake(cx) { planted_bugs::without_handshake(offer) } else { offer };
         cx.send(to, Message::Forward(message));
     }
 
     fn choose(&mut self, cx: &mut Cx, op: OpId, node: NodeId, ticket: Option<OpId>) {
+        assert!(self.coordinator.is_none(), "a put gets a second coordinator");
         // The node gets one permission at most, so that its replies are never about another one.
         self.undecided.retain(|other| *other != node);
         self.candidates.retain(|other| *other != node);
@@ -359,12 +385,6 @@ fn candidates(cx: &Cx, put: &PutRequest) -> Vec<NodeId> {
     candidates.reverse();
     candidates.sort_by_key(|&node| node == cx.me() || !cx.env.is_unavailable(node));
     candidates
-}
-
-fn skips_handshake(cx: &Cx) -> bool {
-    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator]
-        .into_iter()
-        .any(|flaw| cx.has(flaw))
 }
 
 /// Returns whether `error` says that one node could not begin the put, although another node might.

@@ -25,6 +25,9 @@
 //! A get whose quorum is not met ends when no node is left that could complete it. It still waits for a node that is
 //! slow, but not for one that is suspected and silent. While it waits, it asks again, because a message may have been lost.
 
+mod invariants;
+mod planted_bugs;
+
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -395,7 +398,10 @@ impl Gets {
             cx.disarm(due_at, Timer::Hedge(op));
         }
         let may_repair = cx.env.config.healing.read_repair && cx.storage_has_room_for_values();
-        if get.merged.is_empty() || !may_repair || get.must_not_repair(cx) {
+        if get.merged.is_empty() || !may_repair {
+            return;
+        }
+        if cx.has(Flaw::RepairFromOwnCopyOnly) && !get.is_own_copy_current(cx) {
             return;
         }
         for read in &get.reads {
@@ -682,15 +688,6 @@ impl Get {
     fn is_behind(&self, cx: &Cx, held: &Siblings) -> bool {
         let is_mistaken = cx.has(Flaw::EqualCopiesDiffer) && held.versions().len() > 1;
         !held.is_same_set(&self.merged) || is_mistaken
-    }
-
-    /// Returns whether a planted bug prevents the repair of other homes, because the coordinator's own copy is
-    /// outdated.
-    fn must_not_repair(&self, cx: &Cx) -> bool {
-        let is_up_to_date = |read: &ReplicaRead| {
-            read.node == cx.me() && matches!(&read.reply, Some(Ok(held)) if held.is_same_set(&self.merged))
-        };
-        cx.has(Flaw::RepairFromOwnCopyOnly) && !self.reads.iter().any(is_up_to_date)
     }
 
     fn repair(&self, cx: &mut Cx, node: NodeId) {

@@ -35,6 +35,7 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
+use crate::invariants::{Inspection, ends};
 use crate::listing::{
     ENTRIES_PER_PAGE_MAX, Entry, EntryPage, LISTINGS_MAX, Listing, ListingError, ListingMessage,
     ListingReply, OneValueBuckets, Part, Query, Refusal, Scan, TIMEOUT,
@@ -285,6 +286,26 @@ impl Listings {
         let limit = (most - part.len()).min(ENTRIES_PER_PAGE_MAX) as u32;
         for stream in &mut listing.streams {
             stream.request_page(cx, &listing.query, limit);
+        }
+    }
+
+    pub fn contains(&self, call: CallId) -> bool {
+        self.running.contains_key(&call)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        assert!(self.running.len() <= LISTINGS_MAX as usize, "too many listings are running");
+        for (call, listing) in ends(&self.running) {
+            assert!(node.has_timer(listing.expires_at, Timer::Listing(*call)), "a listing has no timer");
+            for stream in ends(&listing.streams) {
+                let Some(page) = &stream.pending else { continue };
+                if stream.node != node.env.config.node || page.attempt == Attempt::Paused {
+                    assert!(
+                        node.has_timer(page.timer_at, Timer::ListingPage(page.op)),
+                        "a requested page of a listing has no timer"
+                    );
+                }
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ use super::put::PutRequest;
 use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::invariants::{Inspection, SCAN_ENTRIES_MAX, ends};
 use crate::message::{ForwardMessage, Message};
 use crate::time::Instant;
 
@@ -69,5 +70,24 @@ impl Offers {
         cx.disarm(until, Timer::Offer(ticket));
         self.value_bytes -= put.write.value.value_bytes();
         Some(put)
+    }
+
+    pub fn contains(&self, ticket: OpId) -> bool {
+        self.by_ticket.contains_key(&ticket)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        for (ticket, (.., until)) in ends(&self.by_ticket) {
+            assert!(node.has_timer(*until, Timer::Offer(*ticket)), "an offer has no timer");
+            assert!(!self.executed.contains_key(ticket), "an executed offer can be executed again");
+        }
+        if self.by_ticket.len() <= SCAN_ENTRIES_MAX {
+            let bytes: u64 = self.by_ticket.values().map(|(_, put, _)| put.write.value.value_bytes()).sum();
+            assert_eq!(self.value_bytes, bytes, "the total size of the offers is wrong");
+        }
+        assert!(
+            self.executed.len() <= node.env.config.request_memory_max as usize,
+            "the executed offers exceed request_memory_max"
+        );
     }
 }

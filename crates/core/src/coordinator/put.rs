@@ -11,6 +11,7 @@
 //! available again, or to the homes of a newer ring.
 
 mod merge;
+mod planted_bugs;
 mod request;
 mod running;
 mod slots;
@@ -31,13 +32,14 @@ use crate::datatype::Refusal;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::message::{ForwardMessage, Message, ReplicaError};
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{Change, Update};
 use crate::ring::RingVersion;
-use crate::version::{Context, Dot, Siblings};
+use crate::version::{Dot, Siblings};
 
 #[derive(Debug, Default)]
 pub(crate) struct Puts {
@@ -211,6 +213,7 @@ impl Puts {
     pub fn on_durable(&mut self, cx: &mut Cx, op: OpId) {
         let me = cx.me();
         let Some(put) = self.running.get_mut(&op) else { return };
+        assert!(put.new_state.is_some(), "a write is durable before it is applied");
         cx.foreground_access(put.started_at);
         if put.slots.was_asked(me) {
             put.count_copy(me, me);
@@ -366,12 +369,10 @@ impl Puts {
             cx.foreground_silence(node, sent_at);
             cx.record_missed_reply(node, sent_at);
             if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
-                for home in put.slots.homes_waiting_for(node) {
-                    put.slots.record_missing_hint(home);
-                }
-                continue;
+                put.settle_without_hints(node);
+            } else {
+                put.replace_node(cx, op, node);
             }
-            put.replace_node(cx, op, node);
         }
         put.send_again(cx, op);
         put.sent_at = cx.time();
@@ -420,17 +421,6 @@ impl Puts {
         }
     }
 
-    /// Returns a context that covers all running puts of the same key as put `op`. Only a planted bug uses this.
-    fn latest_context(&self, op: OpId) -> Option<Context> {
-        let key = &self.running.get(&op)?.request.key;
-        let of_key = self.running.values().filter(|put| put.request.key == *key);
-        let mut latest = Context::EMPTY;
-        for (siblings, _) in of_key.filter_map(|put| put.new_state.as_ref()) {
-            latest.0.join(&siblings.context().0);
-        }
-        Some(latest)
-    }
-
     fn finish(&mut self, cx: &mut Cx, op: OpId) {
         let Some(put) = self.running.remove(&op) else { return };
         cx.env.peer_requests.end(op);
@@ -442,6 +432,19 @@ impl Puts {
             put.dot(),
             cx.env.config.request_memory_max,
         );
+    }
+
+    pub fn contains(&self, op: OpId) -> bool {
+        self.running.contains_key(&op)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        for (op, put) in ends(&self.running) {
+            put.check_invariants(node, *op);
+        }
+        let memory_max = node.env.config.request_memory_max;
+        self.memory.check_invariants(memory_max, |op| self.contains(op));
+        self.remote_puts.check_invariants(memory_max);
     }
 }
 

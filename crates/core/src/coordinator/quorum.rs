@@ -1,6 +1,8 @@
 //! Implements sloppy quorums. R, W, PR and PW count **distinct nodes that replied**, never messages, guesses or
 //! errors. A home and its fallback have one vote on a put (`put/slots.rs`).
 
+mod planted_bugs;
+
 use alloc::vec::Vec;
 
 use crate::boundary::{ClientError, InvalidRequest, Quorum, QuorumKind, ReadOptions, WriteOptions};
@@ -187,11 +189,6 @@ impl Tally {
         }
     }
 
-    /// Only a planted bug calls this.
-    pub fn add_vote_again(&mut self, node: NodeId) {
-        self.first.by.push(node);
-    }
-
     /// Removes the vote of a fallback, because the home that it replaced has voted itself.
     pub fn withdraw_vote(&mut self, fallback: NodeId) {
         self.by.retain(|node| *node != fallback);
@@ -353,8 +350,7 @@ mod tests {
 
     /// Returns the properties of a bucket in a cluster with N = 3.
     fn props() -> EffectiveProps {
-        let ring =
-            crate::ring::Ring::new(&[1, 2, 3, 4, 5].map(NodeId), 8, 3).expect("there can be such a ring");
+        let ring = crate::ring::Ring::new(&[1, 2, 3, 4, 5].map(NodeId), 8, 3).expect("the ring is valid");
         Config::new(NodeId(1), ring).effective_props()
     }
 
@@ -380,7 +376,11 @@ mod tests {
         let default = Some(Quorum::Default);
         let options =
             WriteOptions { w: Quorum::Default, dw: default, pw: default, ..WriteOptions::default() };
-        assert_eq!(write_needs(&options, &strict), Ok((3, 3)), "to name the default is to name nothing");
+        assert_eq!(
+            write_needs(&options, &strict),
+            Ok((3, 3)),
+            "an explicit default equals an omitted option"
+        );
     }
 
     #[test]
@@ -433,7 +433,7 @@ mod tests {
     /// Another node may have calculated needs that this node cannot meet.
     #[test]
     fn needs_from_another_node_are_refused_if_they_cannot_be_met() {
-        let ring = crate::ring::Ring::new(&[1, 2, 3].map(NodeId), 8, 3).expect("there can be such a ring");
+        let ring = crate::ring::Ring::new(&[1, 2, 3].map(NodeId), 8, 3).expect("the ring is valid");
         let config = Config::new(NodeId(1), ring);
         let check = |n, total, homes| Needs { n, total, homes, sloppy: true }.validate(&config);
         assert_eq!(check(3, 3, 3), Ok(()));
@@ -448,7 +448,7 @@ mod tests {
     #[test]
     fn the_request_or_its_bucket_decides_what_not_found_means() {
         let not_found = |options, props: &EffectiveProps| {
-            GetNeeds::of(&options, props).expect("it makes sense").not_found
+            GetNeeds::of(&options, props).expect("the settings are valid").not_found
         };
         let rules_with = |notfound_ok, basic_quorum| NotFoundRules { notfound_ok, basic_quorum };
         let plain = props();
@@ -469,9 +469,9 @@ mod tests {
         tally.add_vote_in(NodeId(2), Role::Fallback, HomeSet::Second);
         assert_eq!(missed(&tally), (QuorumKind::W, 2, 1), "the first set has one of two");
         tally.add_vote_in(NodeId(3), Role::Fallback, HomeSet::First);
-        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "and then no home");
+        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "no home of the first set has voted");
         tally.add_vote_in(NodeId(4), Role::Home, HomeSet::First);
-        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "nor has the second");
+        assert_eq!(missed(&tally), (QuorumKind::Pw, 1, 0), "no home of the second set has voted");
         assert!(!tally.is_met());
         tally.add_vote_in(NodeId(5), Role::Home, HomeSet::Second);
         assert!(tally.is_met());

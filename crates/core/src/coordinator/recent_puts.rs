@@ -83,6 +83,14 @@ impl<T> RecentPuts<T> {
     fn index_entry(&self, request: RequestId, key: &Key, position: usize) -> u64 {
         fingerprint(request, key) | u64::from(self.first.wrapping_add(position as u32))
     }
+
+    pub fn check_invariants(&self, memory_max: u32) {
+        assert!(self.slots.len() <= memory_max as usize, "the recent puts exceed request_memory_max");
+        assert!(
+            self.index.len() <= self.slots.len(),
+            "the index has more entries than there are recent puts"
+        );
+    }
 }
 
 /// Returns a hash of a put in the high 32 bits. Different puts can have the same fingerprint.

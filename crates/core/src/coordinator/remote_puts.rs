@@ -32,6 +32,10 @@ impl RemotePuts {
     pub fn dot(&self, identity: RequestId, key: &Key) -> Option<Dot> {
         self.0.get(identity, key).copied()
     }
+
+    pub fn check_invariants(&self, memory_max: u32) {
+        self.0.check_invariants(memory_max);
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use alloc::collections::BTreeMap;
 use super::recent_puts::RecentPuts;
 use crate::boundary::Answer;
 use crate::id::{OpId, RequestId};
+use crate::invariants::ends;
 use crate::key::Key;
 use crate::version::{Dot, Value, Version};
 
@@ -94,6 +95,17 @@ impl RequestMemory {
             self.without_answer += 1;
         }
     }
+
+    pub fn check_invariants(&self, memory_max: u32, is_running: impl Fn(OpId) -> bool) {
+        self.ended.check_invariants(memory_max);
+        assert!(self.answers_bytes <= ANSWERS_BYTES_MAX, "the remembered responses exceed their limit");
+        for status in ends(self.running.values()) {
+            assert!(
+                matches!(status, RequestStatus::Running(op) if is_running(*op)),
+                "a put that has ended is remembered as running"
+            );
+        }
+    }
 }
 
 impl RequestStatus {
@@ -168,7 +180,10 @@ mod tests {
         add_tried(&mut memory, 4, 3, 2);
         assert!(matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))));
         memory.record_end(RequestId(2), &key(), OpId(1), Some(DOT), 2);
-        assert!(matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))), "another try has ended");
+        assert!(
+            matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))),
+            "the end of another attempt leaves this one running"
+        );
     }
 
     #[test]
@@ -197,7 +212,7 @@ mod tests {
         let kept = (1..=100).filter(|request| {
             matches!(status(&memory, *request), Some(RequestStatus::Done { answer: Some(_), .. }))
         });
-        assert!(kept.eq(86..=100), "15 of a MiB and a little");
+        assert!(kept.eq(86..=100), "only 15 responses of just over 1 MiB fit");
         let without_answer = (1..=100).filter(|request| {
             matches!(status(&memory, *request), Some(RequestStatus::Done { dot: DOT, answer: None }))
         });
@@ -222,7 +237,7 @@ mod tests {
         add_successful(&mut memory, 3, Value::DataType(Arc::new(DataType::new(Kind::Set))), 64);
         assert!(
             matches!(status(&memory, 1), Some(RequestStatus::Done { answer: Some(_), .. })),
-            "and drives no other out"
+            "an oversized response displaces no other"
         );
         assert!(matches!(status(&memory, 2), Some(RequestStatus::Done { dot: DOT, answer: None })));
         assert!(matches!(status(&memory, 3), Some(RequestStatus::Done { dot: DOT, answer: None })));

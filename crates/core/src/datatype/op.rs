@@ -138,11 +138,6 @@ impl SetOp {
 }
 
 impl MapOp {
-    /// Only a planted bug needs this.
-    pub(crate) fn only_assigns(&self) -> bool {
-        self.removes.is_empty() && self.updates.iter().all(|(_, op)| matches!(op, FieldOp::Register(_)))
-    }
-
     fn value_bytes(&self) -> u64 {
         let removes = self.removes.iter().map(|field| field.name.len() as u64);
         let updates = self.updates.iter().map(|(name, op)| name.len() as u64 + op.value_bytes());

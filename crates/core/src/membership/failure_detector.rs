@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::NodeId;
+use crate::invariants::Inspection;
 use crate::message::Message;
 use crate::time::Instant;
 
@@ -58,6 +59,13 @@ impl FailureDetector {
                 SwimEffect::Alive(node) => cx.end_suspicion(node),
                 SwimEffect::Down(node) => cx.suspect_down(node),
             }
+        }
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        self.0.check_invariants(|timer| node.may_have_timer(Timer::Swim(timer)));
+        if node.env.liveness.is_probing {
+            assert!(node.may_have_timer(Timer::Probe), "the pings to suspected peers have no timer");
         }
     }
 }

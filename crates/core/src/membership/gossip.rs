@@ -13,6 +13,7 @@
 //! - *A new node* takes part once an operator has let it join, and gossip has told it so.
 
 mod own_store;
+mod planted_bugs;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -32,6 +33,7 @@ use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId};
+use crate::invariants::Inspection;
 use crate::message::{MembershipMessage, Message};
 use crate::pending_storage::Waiter;
 use crate::ring::{Partition, Phase, RingVersion};
@@ -579,5 +581,22 @@ impl Gossip {
         let is_busy = !self.is_idle(&cx.env.cluster, me) || !self.is_ready();
         let interval = if is_busy { interval / FAST_GOSSIP_FACTOR } else { interval };
         cx.rearm(&mut self.timer, cx.time() + interval, Timer::Gossip);
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        assert!(node.has_timer(self.timer, Timer::Gossip), "gossip has no timer");
+        assert!(
+            self.saved.revision <= self.revision,
+            "the saved state of the cluster is newer than the present one"
+        );
+        if self.saving.is_some() {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::ClusterSaved)),
+                "gossip waits for a save that is not running"
+            );
+        }
+        if let Some((.., revision)) = self.unanswered_calls.first() {
+            assert!(*revision >= self.saved.revision, "an operator waits for a change that is saved");
+        }
     }
 }

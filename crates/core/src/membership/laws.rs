@@ -101,7 +101,9 @@ impl World {
             Step::SetReplicas { at } => {
                 let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: b"b".to_vec() };
                 let props = Props { n_val: Some(1), ..Props::default() };
-                self.0[usize::from(at)].set_props(node_id(at), bucket, props).expect("it makes sense");
+                self.0[usize::from(at)]
+                    .set_props(node_id(at), bucket, props)
+                    .expect("the settings are valid");
             }
             Step::Gossip { from, to } => {
                 let state = self.0[usize::from(from)].clone();

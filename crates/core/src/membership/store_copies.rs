@@ -257,7 +257,8 @@ mod tests {
         let mut callers = PeerAdmission::default();
         assert_eq!(callers.admit(at(0), N1, ORIGINAL), Ok(()));
         for second in 1..60 {
-            let refused = callers.admit(at(second * 1_000), N1, COPY).expect_err("the original is heard");
+            let refused =
+                callers.admit(at(second * 1_000), N1, COPY).expect_err("the original is still connected");
             assert_eq!(refused, BootConflict { by: ORIGINAL, is_proven: second > 4 });
             callers.heard(at(second * 1_000 + 10), N1, ORIGINAL);
             assert_eq!(callers.admit(at(second * 1_000 + 20), N1, ORIGINAL), Ok(()));

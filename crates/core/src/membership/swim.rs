@@ -46,6 +46,7 @@ use rand_core::SeedableRng;
 use self::codec::{PACKET_BYTES_MAX, Packet, SwimCodec};
 use self::identity::Identity;
 use crate::id::NodeId;
+use crate::invariants::ends;
 use crate::time::Instant;
 
 /// k: the number of other nodes that are asked to probe a node that does not answer. This value and the next two are
@@ -69,11 +70,11 @@ fn foca_config(interval: Duration, nodes: usize) -> foca::Config {
         // the interval, because the indirect probe has to fit into the interval too.
         probe_rtt: interval * 3 / 10,
         num_indirect_probes: INDIRECT_PROBES,
-        max_transmissions: NonZeroU8::new(transmissions).expect("each number has a digit"),
+        max_transmissions: NonZeroU8::new(transmissions).expect("the number of transmissions is at least 1"),
         suspect_to_down_after: suspicion(interval, nodes),
         // Only the ring removes members.
         remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(PACKET_BYTES_MAX).expect("packets have a size"),
+        max_packet_size: NonZeroUsize::new(PACKET_BYTES_MAX).expect("PACKET_BYTES_MAX is not zero"),
         notify_down_members: true,
         periodic_announce: None,
         periodic_announce_to_down_members: None,
@@ -161,13 +162,13 @@ impl Swim {
         let first = self.members.is_empty();
         self.members = members;
         let config = foca_config(self.interval, self.members.len() + 1);
-        self.foca.set_config(config).expect("only what may change has changed");
+        self.foca.set_config(config).expect("the probe intervals are unchanged");
         for node in left {
             self.forget(now, node, out);
         }
         let joined = joined.into_iter().map(|node| Member::alive(Identity::placeholder(node)));
         self.run(now, out, |foca, effects| foca.apply_many(joined, false, effects))
-            .expect("only codecs fail, and nothing is encoded");
+            .expect("the call encodes nothing, so it cannot fail");
         if first {
             self.announce_boot(now, out);
         }
@@ -187,7 +188,7 @@ impl Swim {
         self.outgrow_known_identities(now, &packet, out);
         self.redirect_to_current_identity(&mut packet);
         self.filter_news(&mut packet.news);
-        let bytes = packet.encode().expect("no more than was decoded");
+        let bytes = packet.encode().expect("a decoded packet fits when it is encoded again");
         if self.run(now, out, |foca, effects| foca.handle_data(&bytes, effects)).is_err() {
             self.ignored.malformed += 1;
         }
@@ -268,7 +269,7 @@ impl Swim {
     fn announce(&mut self, now: Instant, node: NodeId, out: &mut Vec<SwimEffect>) {
         if let Some(identity) = self.known_identity(node) {
             self.run(now, out, |foca, effects| foca.announce(identity, effects))
-                .expect("announcements are short");
+                .expect("an announcement fits into a packet");
         }
     }
 
@@ -281,7 +282,7 @@ impl Swim {
             foca.apply_many(down, false, &mut *effects)?;
             foca.handle_timer(foca::Timer::RemoveDown(identity), effects)
         })
-        .expect("only codecs fail, and nothing is encoded");
+        .expect("the call encodes nothing, so it cannot fail");
     }
 
     fn known_identity(&self, node: NodeId) -> Option<Identity> {
@@ -319,7 +320,7 @@ impl Swim {
         }
         // The probe accepts an answer with any incarnation. Incarnation 0 never overrules another one.
         let header = foca::Header { src: *self.foca.identity(), src_incarnation: 0, dst: src, message };
-        let answer = Packet { header, news: Vec::new() }.encode().expect("an answer is short");
+        let answer = Packet { header, news: Vec::new() }.encode().expect("a reply fits into a packet");
         out.push(SwimEffect::Send { to: from, payload: Bytes::from(answer) });
     }
 
@@ -356,6 +357,18 @@ impl Swim {
             packet.header.dst = *self.foca.identity();
         }
     }
+
+    pub fn check_invariants(&self, may_have_timer: impl Fn(SwimTimer) -> bool) {
+        for node in ends(&self.down) {
+            assert!(self.members.contains(node), "a node is down but is no member");
+        }
+        if self.is_announcing {
+            assert!(
+                may_have_timer(SwimTimer::AnnounceToDown),
+                "the announcements to down members have no timer"
+            );
+        }
+    }
 }
 
 impl fmt::Debug for Swim {
@@ -386,7 +399,7 @@ impl Effects<'_> {
         let header =
             foca::Header { src: self.me, src_incarnation: 0, dst: suspect, message: Message::Ping(0) };
         let news = alloc::vec![Member::new(suspect, incarnation, State::Suspect)];
-        let ping = Packet { header, news }.encode().expect("one piece of news is short");
+        let ping = Packet { header, news }.encode().expect("one piece of news fits into a packet");
         self.out.push(SwimEffect::Send { to: suspect.node, payload: Bytes::from(ping) });
         let timer = SwimTimer::PingSuspect { suspect, incarnation };
         self.out.push(SwimEffect::Arm { at: self.now + self.interval, timer });

@@ -13,7 +13,7 @@ use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutReque
 use crate::cx::Cx;
 use crate::datatype::Mutation;
 use crate::deadlines::Timer;
-use crate::flaw::Flaw;
+use crate::flaw::{Flaw, UNFENCED};
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::listing::ListingError;
@@ -378,7 +378,7 @@ impl Machines {
             }
             ReplicaMessage::Write { op, fence, .. } if ReplicaServer::is_fenced(cx, from, op, fence) => {}
             ReplicaMessage::Write { op, key, siblings, owed: hint_home, fence } => {
-                if fence != ReplicaServer::UNFENCED {
+                if fence != UNFENCED {
                     self.gossip.adopt_fence(cx, from, fence);
                 }
                 if hint_home.is_none() && !cx.is_home(&key) {

@@ -1,5 +1,7 @@
 //! Passes the messages about forwarded puts to the node that forwards, or to the one that coordinates.
 
+mod planted_bugs;
+
 use alloc::sync::Arc;
 
 use super::Machines;
@@ -11,7 +13,6 @@ use crate::id::{NodeId, OpId, RequestId};
 use crate::key::Key;
 use crate::message::{ForwardMessage, Message};
 use crate::replica::{Write, WriteContent};
-use crate::time::WallTime;
 use crate::version::{Context, Expiry};
 
 impl Machines {
@@ -98,10 +99,7 @@ fn forwarded_write(
     value: WriteContent,
     expiry: Expiry,
 ) -> Write {
-    if cx.has(Flaw::LateForwardIsNew) {
-        let context = Context(context.0.with_latest(WallTime::default()));
-        return Write { request, context, value, written_at: cx.now.wall, expiry };
-    }
+    let context = if cx.has(Flaw::LateForwardIsNew) { planted_bugs::without_time(context) } else { context };
     let written_at = context.forwarded_time().unwrap_or(cx.now.wall);
     Write { request, context, value, written_at, expiry }
 }

@@ -6,6 +6,7 @@
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
+use crate::invariants::Inspection;
 use crate::pending_storage::Waiter;
 use crate::replica::Update;
 use crate::storage::{Page, StorageError, StorageOp};
@@ -66,6 +67,20 @@ impl Sweeper {
             }
             (0, false) => Self::schedule(cx),
             _ => {}
+        }
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        if self.updates_waiting > 0 {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::Expiry)),
+                "the sweeper waits for an update that is not running"
+            );
+        } else if node.env.config.expiry_interval.is_some() && !node.may_have_timer(Timer::Expiry) {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::ExpiryScan)),
+                "the sweeper has neither a timer nor a storage request"
+            );
         }
     }
 }

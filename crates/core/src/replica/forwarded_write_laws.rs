@@ -128,7 +128,7 @@ impl World {
     /// the client of another write that the store had or `received`.
     fn apply(&mut self, at: usize, mut received: BTreeSet<RequestId>, update: &Update) -> bool {
         received.extend(requests(&self.records[at].siblings));
-        let (record, change) = update.apply(Some(&self.records[at])).expect("nothing is refused here");
+        let (record, change) = update.apply(Some(&self.records[at])).expect("the update is valid");
         self.records[at] = record.expect("nothing is deleted here");
         let shown: Vec<RequestId> = requests(&change.siblings.visible(self.policy)).collect();
         received.iter().all(|write| shown.iter().all(|shown| !self.known[write].contains(shown)))
@@ -168,7 +168,7 @@ fn a_write_that_was_not_forwarded_replaces_all_versions_whatever_the_clock() {
         "it is later than what it replaced"
     );
     world.step(&put(7, true));
-    assert_eq!(held(&world), [RequestId(1), RequestId(2)], "what is forwarded may be old");
+    assert_eq!(held(&world), [RequestId(1), RequestId(2)], "a forwarded write may be outdated");
     let shown = world.records[0].siblings.visible(policy);
     assert!(requests(&shown).eq([RequestId(1)]));
 }

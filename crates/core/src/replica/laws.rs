@@ -186,7 +186,7 @@ impl World {
 
     fn apply(&mut self, at: u8, update: &Update) -> Option<Dot> {
         let store = &mut self.stores[usize::from(at)];
-        let (record, change) = update.apply(store.record.as_ref()).expect("nothing is refused here");
+        let (record, change) = update.apply(store.record.as_ref()).expect("the update is valid");
         store.record = record;
         change.dot
     }
@@ -307,7 +307,7 @@ cartwheel_laws::laws! {
         let update =
             Update::Coordinate { write: Arc::new(write), made, mint, continuous_since: 1, past_entries_max: 1_000, owed, policy, flaw };
         let before = Record { siblings: here.clone(), ..Record::default() };
-        let (_, change) = update.apply(Some(&before)).expect("never refused");
+        let (_, change) = update.apply(Some(&before)).expect("the update is valid");
         let merged = merge(&change.siblings, &elsewhere);
         let expected = merge(&here, &elsewhere).versions().len();
         let is_unknown = |version: &&Version| !here.context().0.contains(version.dot);

@@ -12,6 +12,7 @@
 //!
 //! New homes do not wait for handoff. They fetch the records that they need, see [`anti_entropy`](crate::anti_entropy).
 
+mod planted_bugs;
 #[cfg(test)]
 mod tests;
 
@@ -24,6 +25,7 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::message::{Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
@@ -222,8 +224,7 @@ impl OwnershipHandoff {
             pass.records.insert(key, RecordTransfer { siblings, unconfirmed });
         }
         if cx.has(Flaw::HandoffToSelf) {
-            let delivered: Vec<Key> = pass.records.keys().cloned().collect();
-            delivered.iter().for_each(|key| self.drop_record(cx, key));
+            self.drop_unconfirmed_records(cx);
         }
         self.finish_page_if_done(cx);
     }
@@ -262,6 +263,7 @@ impl OwnershipHandoff {
             pass.is_incomplete = true;
             return;
         }
+        assert!(transfer.unconfirmed.is_empty(), "handoff deletes a record that a home has not confirmed");
         pass.deletions_in_flight += 1;
         let update = Update::Drop { held: transfer.siblings.digest() };
         cx.apply(key.clone(), update, Waiter::HandoffDrop);
@@ -325,6 +327,27 @@ impl OwnershipHandoff {
             && (self.partition_list == PartitionList::Outdated || !self.unchecked.is_empty())
         {
             cx.rearm(&mut self.timer, cx.time() + cx.env.config.handoff_interval, Timer::Handoff);
+        }
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        if self.pass.is_some() || !self.unchecked.is_empty() || self.partition_list == PartitionList::Outdated
+        {
+            assert!(node.has_timer(self.timer, Timer::Handoff), "handoff has work but no timer");
+        }
+        if self.partition_list == PartitionList::Requested {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::HandoffSurvey)),
+                "handoff waits for a list of partitions that is not requested"
+            );
+        }
+        let Some(pass) = &self.pass else { return };
+        for transfer in ends(pass.records.values()) {
+            assert!(!transfer.unconfirmed.is_empty(), "handoff keeps a record that all homes have confirmed");
+            assert!(
+                !transfer.unconfirmed.contains(&node.env.config.node),
+                "a home hands its own record over"
+            );
         }
     }
 }

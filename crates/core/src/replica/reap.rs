@@ -21,6 +21,7 @@
 //! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped
 //! again.
 
+mod planted_bugs;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +34,7 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
+use crate::invariants::Inspection;
 use crate::key::Key;
 use crate::message::{Message, ReapMessage};
 use crate::pending_storage::Waiter;
@@ -242,11 +244,10 @@ impl Reaper {
         }
         round.highest_fence = round.highest_fence.max(fence);
         let disputed = round.keys.extract_if(.., |(key, _)| !keys.contains(key)).collect();
-        let has_quorum = |cx: &Cx, unanswered: usize| {
-            let answered = cx.env.cluster.active().count() - unanswered;
-            cx.has(Flaw::ReapOnQuorum) && answered >= usize::from(cx.n() / 2 + 1)
-        };
-        let is_over = round.unanswered.is_empty() || has_quorum(cx, round.unanswered.len());
+        if cx.has(Flaw::ReapOnQuorum) {
+            planted_bugs::end_on_quorum(cx, round);
+        }
+        let is_over = round.unanswered.is_empty();
         self.remove_candidates(disputed);
         if is_over { self.apply_agreement(cx) } else { None }
     }
@@ -257,6 +258,7 @@ impl Reaper {
         let (Some(round), Some(reap_after)) = (self.round.take(), cx.env.config.reap_after) else {
             return None;
         };
+        assert!(round.unanswered.is_empty(), "a round of reaping ends before all members have replied");
         if round.ring != cx.env.cluster.ring.version() {
             self.remove_candidates(round.keys);
             return None;
@@ -277,8 +279,7 @@ impl Reaper {
                 drops.entry(*home).or_default().push((key.clone(), held));
             }
         }
-        // These planted bugs skip members, whose disks would then count as old copies.
-        if !drops.is_empty() && !cx.has(Flaw::ReapWithHomeDown) && !cx.has(Flaw::ReapOnQuorum) {
+        if !drops.is_empty() && !planted_bugs::skips_members(cx) {
             self.fence_to_announce = Some(round.fence);
         }
         drops.into_iter().for_each(|(home, keys)| self.queue_drop(home, keys));
@@ -366,5 +367,27 @@ impl Reaper {
         };
         let agreed = asked.iter().zip(names).filter(|((key, digest), name)| agrees(key, *digest, name));
         agreed.map(|((key, _), _)| key.clone()).collect()
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        assert!(self.candidates.len() <= CANDIDATES_MAX, "the reaper remembers too many tombstones");
+        assert!(self.drops.len() <= WAITING_DROPS_MAX, "too many tombstones wait for their deletion");
+        assert!(self.fence_to_announce.is_none(), "the cluster's state lacks the fence of a reaping");
+        if node.env.config.reap_after.is_some() {
+            assert!(node.may_have_timer(Timer::Reap), "the reaper has no timer");
+        }
+        if self.budget == Budget::Awaited {
+            assert!(node.may_have_timer(Timer::ReapMore), "the throttled reaper has no timer");
+        }
+        if self.is_reading {
+            assert!(
+                node.may_await_store(|waiter| matches!(waiter, Waiter::ReapScan)),
+                "the reaper waits for a scan that is not running"
+            );
+        }
+        if let Some(round) = &self.round {
+            assert!(round.keys.len() <= REAP_BATCH_MAX, "a round of reaping has too many keys");
+            assert!(round.highest_fence >= round.fence, "the fence has fallen during a round of reaping");
+        }
     }
 }

@@ -18,6 +18,7 @@ use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId};
+use crate::invariants::{Inspection, ends};
 use crate::key::Key;
 use crate::message::{Message, ReplicaError, ReplicaMessage};
 use crate::peer_requests::Requester;
@@ -186,5 +187,17 @@ impl RecordRebuilder {
     /// Gives up a rebuild whose record the store did not write. The damage is detected again at the next access.
     pub fn on_failed(&mut self, key: &Key) {
         self.records.remove(key);
+    }
+
+    pub fn awaits_reply(&self, op: OpId) -> bool {
+        self.reads.contains_key(&op)
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        assert!(self.records.len() <= RECORDS_MAX, "too many rebuilds are running");
+        for rebuild in ends(self.records.values()).filter(|rebuild| !rebuild.missing.is_empty()) {
+            assert!(node.has_timer(self.timer, Timer::Rebuild), "a rebuild waits for homes without a timer");
+            assert!(!rebuild.missing.contains(&node.env.config.node), "a rebuild waits for its own node");
+        }
     }
 }

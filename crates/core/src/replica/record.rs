@@ -5,6 +5,7 @@
 
 mod coordinate;
 mod limits;
+mod planted_bugs;
 #[cfg(test)]
 mod siblings_limit_tests;
 #[cfg(test)]

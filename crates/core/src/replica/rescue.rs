@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId, StoreId};
+use crate::invariants::Inspection;
 use crate::key::Key;
 use crate::membership::Cluster;
 use crate::message::{Message, ReplicaMessage};
@@ -144,6 +145,25 @@ impl Rescue {
         }
         self.step = Step::Idle;
         true
+    }
+
+    pub fn awaits_reply(&self, op: OpId) -> bool {
+        matches!(&self.step, Step::Sending { unacknowledged, .. } if unacknowledged.contains(&op))
+    }
+
+    pub fn check_invariants(&self, node: &Inspection) {
+        match &self.step {
+            Step::Idle => {}
+            Step::Scanning => {
+                assert!(
+                    node.may_await_store(|waiter| matches!(waiter, Waiter::RescueScan)),
+                    "a rescue waits for a scan that is not running"
+                );
+            }
+            Step::Sending { unacknowledged, .. } => {
+                assert!(!unacknowledged.is_empty(), "a finished page of a rescue is still open");
+            }
+        }
     }
 }
 

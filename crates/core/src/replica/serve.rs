@@ -1,7 +1,7 @@
 //! Serves the reads and writes that other nodes send to this replica.
 
 use crate::cx::Cx;
-use crate::flaw::Flaw;
+use crate::flaw::{Flaw, UNFENCED};
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::message::{Message, ReplicaError, ReplicaMessage};
@@ -15,9 +15,6 @@ use crate::version::{Digest, Siblings};
 pub(crate) struct ReplicaServer;
 
 impl ReplicaServer {
-    /// The fence of repairs under [`Flaw::RepairTreatsMissingAsStale`]. It passes every node that has this planted bug.
-    pub const UNFENCED: u64 = u64::MAX;
-
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
         if cx.storage_has_room() {
             let read = StorageOp::Read { key: key.clone() };
@@ -74,7 +71,7 @@ impl ReplicaServer {
     /// that was reaped. The function returns whether the write was rejected.
     pub fn is_fenced(cx: &mut Cx, from: NodeId, op: OpId, fence: u64) -> bool {
         let own = cx.env.cluster.fence;
-        let is_unfenced = fence == Self::UNFENCED;
+        let is_unfenced = fence == UNFENCED;
         let is_refused = fence < own || (is_unfenced && !cx.has(Flaw::RepairTreatsMissingAsStale));
         if is_refused {
             Self::write_reply(cx, from, op, Err(ReplicaError::Fenced(own)));

@@ -57,6 +57,7 @@ impl TestNode {
         let mut out = Outbox::new();
         let now = Now { monotonic: self.now, wall: WallTime(0) };
         let result = call(&mut Cx { now, env: &mut self.env, out: &mut out });
+        self.env.check_invariants();
         for output in out.drain() {
             match output {
                 Output::Send { to, message } => self.sent.push((to, message)),
@@ -181,7 +182,7 @@ impl TestNode {
 
 pub(crate) fn ring(nodes: u64) -> Ring {
     let members: Vec<NodeId> = (1..=nodes).map(NodeId).collect();
-    Ring::new(&members, PARTITIONS, 3).expect("there can be such a ring")
+    Ring::new(&members, PARTITIONS, 3).expect("the ring is valid")
 }
 
 pub(crate) fn state(count: u64, value: Value) -> Siblings {

@@ -62,7 +62,7 @@ pub(crate) fn claim_with(
     assert!(!claimants.is_empty(), "partitions need a home");
     assert!(partitions.is_power_of_two(), "{partitions} partitions");
     let partitions = partitions as usize;
-    assert!(before.len().is_multiple_of(partitions), "homes of another ring");
+    assert!(before.len().is_multiple_of(partitions), "the table of homes does not fit the ring");
     let mut claimants = claimants.to_vec();
     claimants.sort_unstable_by_key(|claimant| claimant.node);
     assert!(claimants.windows(2).all(|pair| pair[0].node != pair[1].node), "a claimant is listed twice");

@@ -26,7 +26,10 @@ pub(super) struct Layout {
 impl Layout {
     /// The length of `homes` must be a multiple of `partitions`.
     pub fn new(homes: Vec<NodeId>, partitions: usize) -> Self {
-        debug_assert!(!homes.is_empty() && homes.len().is_multiple_of(partitions), "homes of another ring");
+        debug_assert!(
+            !homes.is_empty() && homes.len().is_multiple_of(partitions),
+            "the table of homes does not fit the ring"
+        );
         let homes_each = homes.len() / partitions;
         let owners = homes.iter().step_by(homes_each).copied().collect();
         let preference_lists = preference::distinct_homes(&homes, homes_each);

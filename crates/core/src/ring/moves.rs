@@ -39,7 +39,7 @@ impl Moves {
     ///
     /// It panics if the lists have different lengths, because the number of partitions of a cluster never changes.
     pub fn between(before: &[NodeId], after: &[NodeId]) -> Self {
-        assert_eq!(before.len(), after.len(), "tables of different rings");
+        assert_eq!(before.len(), after.len(), "the tables of homes differ in size");
         let mut counts: BTreeMap<NodeId, (u32, u32)> = BTreeMap::new();
         let mut moves = Vec::new();
         for (partition, (&from, &to)) in (0..).map(Partition).zip(before.iter().zip(after)) {

@@ -200,7 +200,7 @@ impl Ring {
     /// [`Ring::homes`].
     #[must_use]
     pub fn moving_to(&self, homes: Vec<NodeId>) -> Self {
-        debug_assert!(self.phase().is_none(), "one change at a time");
+        debug_assert!(self.phase().is_none(), "a ring change is already in progress");
         let next = (homes != self.homes())
             .then(|| (Phase::Copying, Arc::new(Layout::new(homes, self.owners().len()))));
         self.then(self.epoch().next(), &self.0.now, next)

@@ -22,17 +22,8 @@ pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize
     pruned_by_rank(past, entries_max, |age, dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age))
 }
 
-/// Prunes as planted bugs do: they cannot tell the age of an actor once a later one has begun, and spare no store.
-pub(crate) fn pruned_by_counter(
-    past: &VersionVector,
-    parents: &[Actor],
-    entries_max: usize,
-) -> VersionVector {
-    pruned_by_rank(past, entries_max, |age, dot| (!parents.contains(&dot.actor)).then_some(age.min(1)))
-}
-
 /// Removes the entries with the highest `rank`, which gets the age of an entry. An entry without a rank stays.
-fn pruned_by_rank(
+pub(super) fn pruned_by_rank(
     past: &VersionVector,
     entries_max: usize,
     rank: impl Fn(usize, &Dot) -> Option<usize>,

@@ -10,7 +10,6 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::context::Context;
 use super::dot::{Actor, Dot};
 use super::expiry::Expiry;
-use super::prune::pruned_by_counter;
 use super::vector::VersionVector;
 use crate::datatype::DataType;
 use crate::id::RequestId;
@@ -206,14 +205,6 @@ impl Siblings {
     pub fn with(&self, version: Version, policy: Policy) -> Self {
         assert!(!version.past.contains(version.dot), "a write is not in its own past: {:?}", version.dot);
         self.merge(&Self(Arc::new([version])), policy)
-    }
-
-    /// Returns the same versions, with pasts of at most `entries_max` entries. Only a planted bug needs this.
-    pub(crate) fn pruned(&self, entries_max: usize) -> Self {
-        self.map(|version| Version {
-            past: pruned_by_counter(&version.past, &[], entries_max),
-            ..version.clone()
-        })
     }
 
     /// `change` must keep the dot, and must not add to the past.

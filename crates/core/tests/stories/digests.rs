@@ -59,7 +59,7 @@ fn a_large_value_is_sent_at_most_once() {
     assert_eq!(repairs(&cluster), 0);
     cluster.wipe(2);
     cluster.wipe(3);
-    assert_eq!(get_from_all(&mut cluster, 2), ("a".into(), (1, 2)), "n3 has nothing, which is no digest");
+    assert_eq!(get_from_all(&mut cluster, 2), ("a".into(), (1, 2)), "n3 has no state, so it sends no digest");
     assert_eq!(repairs(&cluster), 2);
 }
 

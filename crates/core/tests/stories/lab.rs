@@ -83,7 +83,7 @@ pub fn key_in(bucket_type: &[u8], bucket: &[u8]) -> Key {
         let list = ring.preference_list(key.token(), 3);
         list.nodes().iter().map(|node| node.0).eq(1..=5)
     });
-    found.expect("one of a thousand keys")
+    found.expect("one of 1,000 keys has these homes")
 }
 
 /// Returns a ring in which the homes of each partition are consecutive nodes, so that the tests can name them.
@@ -413,7 +413,7 @@ impl TestCluster {
                 None => self.advance(Duration::from_millis(100)),
             }
         }
-        panic!("a listing without an end");
+        panic!("the listing does not end");
     }
 
     pub fn listings(&self, node: u64) -> usize {
@@ -521,6 +521,7 @@ impl TestCluster {
         let mut outbox = Outbox::new();
         let now = self.clock();
         self.nodes.get_mut(&node).unwrap().handle(now, input, &mut outbox);
+        self.nodes[&node].check_invariants();
         self.carry_out(node, &mut outbox);
     }
 
@@ -530,7 +531,10 @@ impl TestCluster {
             match output {
                 Output::Reply(reply) => {
                     self.log.push(describe::reply(node, &reply));
-                    assert!(self.replies.insert(reply.call, reply.result).is_none(), "one reply to a call");
+                    assert!(
+                        self.replies.insert(reply.call, reply.result).is_none(),
+                        "a call gets only one response"
+                    );
                 }
                 Output::Send { .. } if self.silent.contains(&node) => {}
                 Output::Send { to, message } if (self.is_delayed)(node, to.0, &message) => {

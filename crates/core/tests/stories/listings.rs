@@ -118,7 +118,7 @@ fn other_homes_replace_a_node_that_stops_answering_during_a_listing() {
     let call = cluster.list(1, keys_of("carts"));
     let plan: BTreeSet<u64> =
         (2..=5).filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node))).collect();
-    assert!(!plan.is_empty(), "somebody else is asked, too");
+    assert!(!plan.is_empty(), "another node is asked too");
     // Cut the links of these nodes after they have sent their first page.
     cluster.cut.extend(plan);
     assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(6_000));
@@ -172,7 +172,7 @@ fn a_message_that_gets_lost_is_sent_again() {
     cluster.silent.clear();
     assert_eq!(key_texts(&cluster.collect_listing(1, call).unwrap()), even_names(40));
     let nodes = (2..=5).filter(|node| cluster.log.iter().any(|line| is_scan_request(line, *node))).count();
-    assert_eq!(scans_sent(&cluster), nodes, "each is asked once more, and nobody stands in");
+    assert_eq!(scans_sent(&cluster), nodes, "each node is asked again, and none is replaced");
 }
 
 #[test]
@@ -327,6 +327,7 @@ fn a_node_refuses_to_scan_partitions_that_it_does_not_hold() {
     let query = Query::Buckets { bucket_type: "default".into() };
     let scan = Box::new(Scan::new(query, partitions.into(), None, 10));
     cluster.deliver(2, 1, Message::Coverage(ListingMessage::Ask { op: OpId(1), n: 3, scan }));
-    let line = cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("it refuses");
+    let line =
+        cluster.log.iter().find(|line| line.starts_with("n1 > n2: NotHere")).expect("n1 refuses the scan");
     assert!(line.contains("Partition(64)"), "of a ring of 64: {line}");
 }

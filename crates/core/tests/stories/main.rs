@@ -66,7 +66,7 @@ fn a_fallback_keeps_a_hint_for_a_silent_home_and_delivers_it() {
     assert!(cluster.reply(put).unwrap().is_ok(), "two homes suffice");
     assert_eq!(cluster.disk(4), (vec![], vec![]));
     cluster.advance(SHORT);
-    assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![2]), "n4 stands in for n2");
+    assert_eq!(cluster.disk(4), (vec!["milk".into()], vec![2]), "n4 is the fallback for n2");
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(cluster.disk(2), (vec!["milk".into()], vec![]));
@@ -149,7 +149,7 @@ fn not_found_from_an_empty_fallback_is_no_vote() {
     let read = cluster.get(1, Quorum::Default);
     cluster.advance(LONG);
     let unmet = Err(ClientError::QuorumUnmet { quorum: cartwheel_core::QuorumKind::R, needed: 2, got: 1 });
-    assert_eq!(cluster.reply(read), Some(&unmet), "n4 and n5 never were homes: they know nothing");
+    assert_eq!(cluster.reply(read), Some(&unmet), "not found from the fallbacks n4 and n5 does not count");
 }
 
 #[test]
@@ -240,7 +240,7 @@ fn anti_entropy_restores_missing_records() {
     assert_eq!(
         cluster.count_events(|event| matches!(event, Event::AntiEntropyRepair { .. })),
         repairs,
-        "it drains to zero"
+        "all hints are delivered"
     );
 }
 
@@ -316,7 +316,7 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     let refused = cluster.ask(5, 77, remove());
     assert!(
         matches!(cluster.reply(refused), Some(Err(ClientError::Refused(_)))),
-        "n1 says so, and n1 was asked"
+        "the client gets the refusal of the coordinator n1"
     );
     cluster.cut.insert(1);
     let passed_on = cluster.ask(5, 78, remove());
@@ -396,7 +396,7 @@ fn the_cluster_behaves_as_in_the_golden_scripts() {
     let mut scripts: Vec<_> =
         std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     scripts.sort();
-    assert!(scripts.len() >= 5, "the scripts are where they should be");
+    assert!(scripts.len() >= 5, "scripts are missing");
     for script in scripts {
         script::check(&script);
     }

@@ -46,7 +46,7 @@ fn an_old_copy_that_starts_before_its_peers_spreads_nothing() {
     cluster.cut.insert(1);
     cluster.restart_all(vec![copy.restored()]);
     cluster.advance(LONG);
-    assert!(cluster.status(1).serves(), "nobody has told it");
+    assert!(cluster.status(1).serves(), "no peer has told n1 that its disk is an old copy");
     cluster.cut.clear();
     let read = cluster.get(2, Quorum::All);
     cluster.advance(LONG);

@@ -53,7 +53,7 @@ fn without_allow_mult_a_put_without_context_replaces_the_versions_of_its_coordin
     let mut cluster = cluster_with(Props { allow_mult: Some(false), ..Props::default() });
     cluster.put(1, "bread", Context::EMPTY);
     cluster.put(2, "eggs", Context::EMPTY);
-    assert_eq!(cluster.disk(3).0, ["eggs"], "versions that nobody is shown do not pile up");
+    assert_eq!(cluster.disk(3).0, ["eggs"], "hidden versions do not accumulate");
 }
 
 /// The homes do not answer. Node n4 notices this while the first put waits for them, so it coordinates the second put
@@ -82,7 +82,7 @@ fn last_write_wins_drops_acknowledged_writes_and_every_node_reports_the_setting(
     assert_eq!(
         cluster.count_events(|event| matches!(event, Event::LastWriteWins { .. })),
         5,
-        "once at each node"
+        "each node reports the event once"
     );
     write_on_both_sides(&mut cluster);
     assert_eq!(cluster.disk(3).0, ["eggs"]);

@@ -188,7 +188,7 @@ fn a_node_takes_no_more_puts_while_too_many_values_wait_for_its_disk() {
     let waiting = cluster.put_key(1, key(), large);
     for node in [1, 5] {
         let put = cluster.put(node, "milk", Context::EMPTY);
-        assert!(cluster.reply(put).expect("no disk hangs that it needs").is_ok());
+        assert!(cluster.reply(put).expect("the put needs no disk that hangs").is_ok());
     }
     assert_eq!(cluster.reply(waiting), None);
     cluster.cut.extend(2..=5);

@@ -12,7 +12,7 @@ fn a_put_with_pw_needs_homes_and_reports_how_many_answered() {
         cluster.put_with(1, "milk", WriteOptions { pw: Some(Quorum::Majority), ..WriteOptions::default() });
     let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pw, needed: 2, got: 1 };
     cluster.advance(LONG);
-    assert_eq!(cluster.reply(put), Some(&Err(unmet)), "n4 and n5 stand in, and are no homes");
+    assert_eq!(cluster.reply(put), Some(&Err(unmet)), "n4 and n5 are fallbacks, not homes");
 }
 
 #[test]
@@ -23,7 +23,7 @@ fn a_get_with_pr_needs_homes() {
     let options = ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() };
     let (plain, primary) = (cluster.get(1, Quorum::Default), cluster.get_with(1, options));
     cluster.advance(LONG);
-    assert!(cluster.reply(plain).unwrap().is_ok(), "a stand-in holds a copy");
+    assert!(cluster.reply(plain).unwrap().is_ok(), "a fallback holds a copy");
     let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::Pr, needed: 2, got: 1 };
     assert_eq!(cluster.reply(primary), Some(&Err(unmet)));
 }
@@ -37,7 +37,7 @@ fn a_strict_put_uses_only_homes() {
     cluster.advance(LONG);
     assert_eq!(cluster.reply(put), Some(&Err(unmet)));
     assert_eq!((cluster.disk(4).0.len(), cluster.disk(5).0.len()), (0, 0));
-    assert_eq!(cluster.disk(1).1, [2, 3], "what homes lack is owed all the same");
+    assert_eq!(cluster.disk(1).1, [2, 3], "homes that miss the write still get hints");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn with_notfound_ok_off_an_empty_home_does_not_outvote_one_that_holds_the_key() 
     cluster.unsynced.insert(3, vec![]);
     let one = ReadOptions { r: Quorum::One, ..ReadOptions::default() };
     let hasty = cluster.get_with(1, one);
-    assert_eq!(cluster.values(hasty), Vec::<String>::new(), "the nearest home has forgotten");
+    assert_eq!(cluster.values(hasty), Vec::<String>::new(), "the first home to reply lacks the key");
     let patient = cluster.get_with(1, ReadOptions { notfound_ok: Some(false), ..one });
     assert_eq!(cluster.values(patient), ["milk"]);
 }

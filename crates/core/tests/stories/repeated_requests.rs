@@ -90,7 +90,7 @@ fn retrying_a_put_that_timed_out_does_not_undo_a_later_write() {
     cluster.put(1, "milk bread", cluster.reply(read).unwrap().as_ref().unwrap().context());
     let retry = cluster.put_as(1, 77, "milk", Context::EMPTY);
     let answer = cluster.reply(retry).unwrap().as_ref().unwrap();
-    assert_eq!(answer.by.len(), 2, "it is there, in the knowledge of what replaced it");
+    assert_eq!(answer.by.len(), 2, "the write is in the past of the version that replaced it");
     let read = cluster.get(2, Quorum::All);
     assert_eq!(cluster.values(read), ["milk bread"]);
 }

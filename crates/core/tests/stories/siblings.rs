@@ -37,7 +37,7 @@ fn a_put_without_context_is_refused_beyond_the_limit_and_one_with_context_is_acc
     }
     assert_eq!(count(&cluster, |event| matches!(event, Event::SiblingRefused { .. })), 2);
     cluster.advance(LONG);
-    assert_eq!(cluster.disk(2).0.len(), 3, "a refused write is nowhere");
+    assert_eq!(cluster.disk(2).0.len(), 3, "no node stores a refused write");
 
     let read = cluster.get(2, Quorum::All);
     let context = cluster.reply(read).unwrap().as_ref().unwrap().context();

@@ -167,7 +167,7 @@ fn the_data_of_a_damaged_store_is_put_aside_once_the_others_can_do_without_it() 
     cluster.advance(LONG);
     assert_eq!(cluster.disk(1).0, ["milk"], "n3 may have lost data, too");
     let refused = cluster.get(1, Quorum::Default);
-    assert!(cluster.reply(refused).is_some_and(Result::is_err), "it takes no part");
+    assert!(cluster.reply(refused).is_some_and(Result::is_err), "the node does not take part in the cluster");
     cluster.cut.clear();
     cluster.advance(LONG);
     assert!(

@@ -42,7 +42,7 @@ fn requests_for_a_bucket_type_are_refused_until_it_is_active() {
     cluster.restart(3);
     cluster.advance(LONG);
     let found = get(&mut cluster, 3);
-    assert!(cluster.reply(found).unwrap().is_ok(), "its disk knows");
+    assert!(cluster.reply(found).unwrap().is_ok(), "the bucket type is on the node's disk");
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn an_element_can_be_removed_at_a_home_that_has_missed_it() {
     let remove = SetOp { adds: vec![], removes: vec!["milk".into()] };
     assert_eq!(change(&mut cluster, 1, remove.clone()), Ok(()));
     let refused = Err(ClientError::Refused(Refusal::NoElement("milk".into())));
-    assert_eq!(change(&mut cluster, 1, remove), refused, "it exists nowhere");
+    assert_eq!(change(&mut cluster, 1, remove), refused, "no home has the element");
 }
 
 #[test]
@@ -178,13 +178,13 @@ fn a_driver_is_told_when_the_metadata_has_changed() {
         |cluster: &TestCluster| cluster.count_events(|event| *event == Event::MetadataChanged);
     cluster.administer(2, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);
-    assert_eq!(metadata_changes(&cluster), 5, "once at each node");
+    assert_eq!(metadata_changes(&cluster), 5, "each node reports the event once");
     for node in 1..=5 {
         assert_eq!(cluster.status(node).cluster().metadata_of(b"user"), Some(&b"alice"[..]));
     }
     cluster.administer(3, keep(Some(MetadataValue(b"alice".to_vec()))));
     cluster.advance(LONG);
-    assert_eq!(metadata_changes(&cluster), 5, "nothing new was said");
+    assert_eq!(metadata_changes(&cluster), 5, "the metadata has not changed");
     cluster.administer(3, keep(None));
     cluster.advance(LONG);
     assert_eq!(metadata_changes(&cluster), 10);
@@ -199,7 +199,7 @@ fn requests_during_a_start_are_refused_if_the_users_have_changed() {
         cluster.cut.insert(3);
         cluster.lose_disk(3);
         let early = cluster.get(3, Quorum::Default);
-        assert_eq!(cluster.reply(early), None, "n3 has heard nobody");
+        assert_eq!(cluster.reply(early), None, "n3 has had no message from a peer");
         cluster.cut.clear();
         cluster.advance(LONG);
         early

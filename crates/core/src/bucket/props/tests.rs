@@ -16,7 +16,8 @@ impl Arbitrary for Props {
             Quorum::All,
             Quorum::Count(u8::arbitrary(g) % 5),
         ];
-        let quorum = |g: &mut Gen| bool::arbitrary(g).then(|| *g.choose(&quorums).expect("five"));
+        let quorum =
+            |g: &mut Gen| bool::arbitrary(g).then(|| *g.choose(&quorums).expect("the list is not empty"));
         let small = |g: &mut Gen| bool::arbitrary(g).then(|| u8::arbitrary(g) % 5);
         Self {
             n_val: small(g),
@@ -30,7 +31,7 @@ impl Arbitrary for Props {
             basic_quorum: Option::arbitrary(g),
             allow_mult: Option::arbitrary(g),
             last_write_wins: Option::arbitrary(g),
-            datatype: bool::arbitrary(g).then(|| *g.choose(&Datatype::ALL).expect("five")),
+            datatype: bool::arbitrary(g).then(|| *g.choose(&Datatype::ALL).expect("the list is not empty")),
             hll_precision: small(g),
             write_once: Option::arbitrary(g),
             others: Vec::<(u8, u8)>::arbitrary(g).into_iter().map(|(a, b)| (vec![a % 4], vec![b])).collect(),

@@ -63,7 +63,7 @@ fn run_step(cluster: &mut Cluster, by: NodeId, name: Vec<u8>, step: Step) {
             cluster.set_metadata(by, vec![(name, value)]).is_ok()
         }
     };
-    assert!(is_accepted || *cluster == before, "what is refused changes nothing");
+    assert!(is_accepted || *cluster == before, "a refused change leaves the properties as they were");
 }
 
 fn two_sides(history: History) -> [Cluster; 2] {
@@ -158,8 +158,8 @@ cartwheel_laws::laws! {
 
 fn cluster_with_type(props: Props) -> Cluster {
     let mut cluster = cluster();
-    cluster.create_type(NodeId(1), b"t".to_vec(), props).expect("makes sense");
-    cluster.activate_type(b"t").expect("is there");
+    cluster.create_type(NodeId(1), b"t".to_vec(), props).expect("the properties are valid");
+    cluster.activate_type(b"t").expect("the bucket type exists");
     cluster
 }
 
@@ -206,15 +206,15 @@ fn a_created_type_keeps_siblings_whatever_the_settings_of_the_node() {
     let plain = cluster_with_type(Props::default());
     assert_eq!(of(&plain, b"t"), Policy::KeepSiblings);
     assert_eq!(of(&plain, b"default"), Policy::OneValue);
-    assert_eq!(of(&plain, b"not heard of yet"), Policy::KeepSiblings, "it may turn out to");
+    assert_eq!(
+        of(&plain, b"not heard of yet"),
+        Policy::KeepSiblings,
+        "an unknown type may be one that keeps siblings"
+    );
     let one = cluster_with_type(Props { allow_mult: Some(false), ..Props::default() });
     assert_eq!(of(&one, b"t"), Policy::OneValue);
     let once = cluster_with_type(Props { write_once: Some(true), ..Props::default() });
-    assert_eq!(
-        of(&once, b"t"),
-        Policy::OneValue,
-        "of values that are written once one is as good as another"
-    );
+    assert_eq!(of(&once, b"t"), Policy::OneValue, "a write-once bucket may keep any one value");
 }
 
 #[test]
@@ -241,7 +241,11 @@ fn a_data_type_cannot_change_and_keeps_siblings() {
         maps.set_props(me, bucket(b"t"), own),
         Err(PropsError::Unfit { name: "allow_mult", .. })
     ));
-    assert_eq!(maps.set_props(me, bucket(b"default"), set.clone()), Ok(()), "where it means nothing");
+    assert_eq!(
+        maps.set_props(me, bucket(b"default"), set.clone()),
+        Ok(()),
+        "the property has no effect in the default type"
+    );
     assert_eq!(maps.effective_props_of(&bucket(b"default"), &defaults()).datatype, None);
     assert_eq!(
         unfit_property(&cluster_with_type(Props::default()).set_type_props(me, b"t", set)),

@@ -136,12 +136,16 @@ mod tests {
     #[test]
     fn the_plan_uses_few_nodes() {
         let none_down = BTreeSet::new();
-        assert_eq!(cover(3, 3, 2, &none_down).unwrap().len(), 1, "each holds everything");
-        assert_eq!(cover(3, 3, 2, &none_down).unwrap()[0].node, NodeId(2), "whoever is asked answers itself");
+        assert_eq!(cover(3, 3, 2, &none_down).unwrap().len(), 1, "each node is a home of all partitions");
+        assert_eq!(
+            cover(3, 3, 2, &none_down).unwrap()[0].node,
+            NodeId(2),
+            "the coordinator prefers its own records"
+        );
         let asked = cover(12, 3, 1, &none_down).unwrap().len();
         assert!((4..=6).contains(&asked), "{asked} of 12 nodes, which hold a quarter each");
         let asked = cover(6, 1, 1, &none_down).unwrap().len();
-        assert_eq!(asked, 6, "with one home each, all of them");
+        assert_eq!(asked, 6, "with N = 1, a listing reads from all nodes");
     }
 
     #[test]

@@ -12,14 +12,15 @@ use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
+use crate::invariants::{Inspection, ends};
 use crate::membership::MemberStatus;
-use crate::message::{ForwardMessage, Message};
+use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{Update, transfer_time};
 use crate::ring::RingVersion;
 use crate::storage::Ticket;
 use crate::time::Instant;
-use crate::version::{Context, Dot, Policy, SIBLINGS_MAX, Siblings};
+use crate::version::{Dot, Policy, SIBLINGS_MAX, Siblings};
 
 /// The maximum number of callers that wait for one put: the first client, and its repetitions through other nodes.
 const CALLERS_MAX: usize = 64;
@@ -273,24 +274,6 @@ impl Put {
         cx.send_write(to, op, self.request.key.clone(), siblings.clone(), hint_home);
     }
 
-    /// Asks `node` to execute the client's write again. Only a planted bug does this.
-    fn forward_write(&self, cx: &mut Cx, op: OpId, node: NodeId) {
-        let Some((siblings, _)) = &self.new_state else { return };
-        let PutRequest { key, write, expires_at, .. } = &self.request;
-        let Some(version) = siblings.by_request(write.request) else { return };
-        let request = ForwardMessage::Request {
-            op,
-            request: write.request,
-            key: key.clone(),
-            context: Context(version.past.clone()),
-            value: version.value.clone().into(),
-            needs: self.tally.needs(),
-            time_left: expires_at.since(cx.time()),
-            expiry: write.expiry,
-        };
-        cx.send(node, Message::Forward(request));
-    }
-
     /// Replaces `node`, which does not store the write. For each home concerned, the next fallback stores the write
     /// with a hint. If no fallback is left, this node stores the hint.
     pub fn replace_node(&mut self, cx: &mut Cx, op: OpId, node: NodeId) {
@@ -358,6 +341,28 @@ impl Put {
     pub fn respond(&mut self, cx: &mut Cx, result: &Result<Answer, ClientError>) {
         for waiting in self.callers.drain(..) {
             answer_caller(cx, waiting.caller, result.clone());
+        }
+    }
+
+    pub fn check_invariants(&self, node: &Inspection, op: OpId) {
+        assert!(node.has_timer(self.timer_at, Timer::Put(op)), "a put has no timer");
+        assert!(node.routes_replies(op, Requester::Puts), "replies do not reach a put");
+        assert!(self.callers.len() <= CALLERS_MAX, "a put has too many callers");
+        for waiting in ends(&self.callers) {
+            assert!(
+                self.timer_at <= waiting.expires_at,
+                "the timer of a put is later than a caller's time limit"
+            );
+        }
+        if self.new_state.is_none() {
+            assert!(self.tally.by().is_empty(), "a put has votes before its write is applied");
+            assert!(
+                node.may_await_store(|waiter| *waiter == Waiter::Put(op)),
+                "a put has neither a state nor a storage request"
+            );
+        }
+        if !node.has(Flaw::ClaimIgnoresWrap) {
+            self.slots.check_invariants(self.tally.by());
         }
     }
 }

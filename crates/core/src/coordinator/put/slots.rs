@@ -1,10 +1,13 @@
 //! Tracks the slots of a put, one for each home. A slot records which node must store the write for the home, and
 //! whether it has done so.
 
+mod planted_bugs;
+
 use alloc::vec::Vec;
 
 use crate::coordinator::quorum::HomeSet;
 use crate::id::NodeId;
+use crate::invariants::are_distinct;
 use crate::ring::Placement;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -231,11 +234,6 @@ impl Slots {
         self.slots.iter().any(|slot| slot.home == node)
     }
 
-    /// Returns whether `node` is a home in the second set only. While a partition is copied, this is a new home.
-    pub fn is_in_second_set_only(&self, node: NodeId) -> bool {
-        self.slots.iter().any(|slot| slot.home == node && slot.sets == HomeSet::Second)
-    }
-
     /// Settles the slot of `home`, because the coordinator has durably stored a hint for it.
     pub fn record_local_hint(&mut self, home: NodeId) {
         self.settle(home, true);
@@ -334,6 +332,20 @@ impl Slots {
     pub fn have_all_replied(&self) -> bool {
         self.slots.iter().all(|slot| slot.has_replied)
     }
+
+    pub fn check_invariants(&self, counted: &[NodeId]) {
+        assert!(are_distinct(&self.slots, |slot| slot.home), "a home has two slots");
+        assert!(are_distinct(counted, |node| *node), "a node counts twice towards W");
+        let voters = || self.slots.iter().filter_map(|slot| slot.voter);
+        assert_eq!(
+            voters().count(),
+            counted.len(),
+            "the slots and the tally of a put have different numbers of votes"
+        );
+        for node in counted {
+            assert!(voters().any(|voter| voter == *node), "a node counts towards W without a slot");
+        }
+    }
 }
 
 fn sets(placement: &Placement, home: NodeId) -> HomeSet {
@@ -406,7 +418,7 @@ mod tests {
         assert!(!slots.are_settled());
         slots.record_local_hint(NodeId(3));
         assert!(slots.are_settled());
-        assert!(!slots.have_all_replied(), "node 3 may still say yes");
+        assert!(!slots.have_all_replied(), "n3 may still acknowledge the write");
     }
 
     /// Nodes 1 to 3 are the homes. The coordinator, node 4, has stored hints for the last two.
@@ -420,9 +432,13 @@ mod tests {
             slots.record_local_hint(home);
         }
         assert_eq!(slots.assign_coordinator_vote(NodeId(4)), Some(HomeSet::First));
-        assert_eq!(slots.assign_coordinator_vote(NodeId(4)), None, "it has one copy");
+        assert_eq!(slots.assign_coordinator_vote(NodeId(4)), None, "one copy gives only one vote");
         assert_eq!(slots.assign_vote(NodeId(2)), Some((Some(NodeId(4)), HomeSet::First)));
-        assert_eq!(slots.assign_coordinator_vote(NodeId(4)), Some(HomeSet::First), "now for node 3");
+        assert_eq!(
+            slots.assign_coordinator_vote(NodeId(4)),
+            Some(HomeSet::First),
+            "the coordinator's copy now counts for n3"
+        );
     }
 
     #[test]
@@ -450,12 +466,12 @@ mod tests {
         assert_eq!(
             slots.assign_vote(NodeId(4)),
             Some((None, HomeSet::First)),
-            "for the home that it stands in for"
+            "a fallback votes for the home that it replaces"
         );
         assert_eq!(
             slots.assign_vote(NodeId(3)),
             Some((Some(NodeId(4)), HomeSet::First)),
-            "the home itself, in its place"
+            "the vote of the home replaces that of its fallback"
         );
         assert_eq!(slots.assign_vote(NodeId(3)), None, "once");
         assert_eq!(slots.assign_vote(NodeId(6)), Some((None, HomeSet::Second)));

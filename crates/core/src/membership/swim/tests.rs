@@ -29,11 +29,11 @@ fn periods_to_first_suspicion(nodes: u64, seed: u64) -> u64 {
     for period in 1.. {
         world.run_intervals(1);
         if world.is_suspected_by_any(victim) {
-            assert_eq!(crashed + INTERVAL * u32::try_from(period).expect("few"), world.now);
+            assert_eq!(crashed + INTERVAL * u32::try_from(period).expect("the number fits"), world.now);
             return period;
         }
     }
-    unreachable!("there is no last number");
+    unreachable!("the loop has no upper bound");
 }
 
 /// In each period, each of n - 1 nodes probes one other node at random. The expected number of periods until any of
@@ -61,13 +61,13 @@ fn all_nodes_find_a_crashed_node_down_within_the_bound() {
         let mut world = settled_world(nodes, seed);
         let victim = NodeId(seed % nodes);
         let crashed = world.crash(victim);
-        let suspicion = suspicion(INTERVAL, usize::try_from(nodes).expect("few"));
-        let bound = INTERVAL * u32::try_from(2 * nodes).expect("few") + suspicion;
+        let suspicion = suspicion(INTERVAL, usize::try_from(nodes).expect("the number fits"));
+        let bound = INTERVAL * u32::try_from(2 * nodes).expect("the number fits") + suspicion;
         let took = world.run_until("all hold it down", bound, |world| world.is_down_for_all(victim));
-        assert!(took.since(crashed) > suspicion, "it had time to refute");
-        assert_eq!(world.down_count(), nodes - 1, "once each, and nobody else");
+        assert!(took.since(crashed) > suspicion, "the suspected node had time to refute the suspicion");
+        assert_eq!(world.down_count(), nodes - 1, "each member declares only the crashed node down, once");
         world.run_intervals(20);
-        assert_eq!(world.down_count(), nodes - 1, "and it stays so");
+        assert_eq!(world.down_count(), nodes - 1, "no member changes its status afterwards");
     }
 }
 
@@ -155,7 +155,11 @@ fn a_node_that_starts_with_an_old_boot_number_is_still_found_alive() {
         world.run_until("it is alive everywhere", INTERVAL * 12, |world| !world.is_down_for_any(victim));
         let (down_count, alive_count) = (world.down_count(), world.alive_count());
         world.run_intervals(50);
-        assert_eq!((world.down_count(), world.alive_count()), (down_count, alive_count), "and it stays so");
+        assert_eq!(
+            (world.down_count(), world.alive_count()),
+            (down_count, alive_count),
+            "no member changes its status afterwards"
+        );
     }
 }
 
@@ -168,7 +172,11 @@ fn both_sides_of_a_partition_find_each_other_down_and_recover_afterwards() {
             world.down_count() == 2 * side * (nodes - side)
         });
         world.run_intervals(100);
-        assert_eq!(world.down_count(), 2 * side * (nodes - side), "and nobody else");
+        assert_eq!(
+            world.down_count(),
+            2 * side * (nodes - side),
+            "only members of the other side are declared down"
+        );
         world.heal();
         world.run_until("all are alive", INTERVAL * 20, World::all_are_alive);
         world.run_intervals(100);
@@ -293,7 +301,7 @@ fn any_identity(g: &mut Gen) -> Identity {
 }
 
 fn any_member(g: &mut Gen) -> Member<Identity> {
-    let state = *g.choose(&[State::Alive, State::Suspect, State::Down]).expect("one");
+    let state = *g.choose(&[State::Alive, State::Suspect, State::Down]).expect("the list is not empty");
     let incarnation = if bool::arbitrary(g) { u16::arbitrary(g) % 3 } else { u16::MAX };
     Member::new(any_identity(g), incarnation, state)
 }

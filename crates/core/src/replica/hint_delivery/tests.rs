@@ -425,7 +425,7 @@ fn a_hint_for_a_former_home_moves_to_the_current_homes() {
         let key = (0_u32..)
             .map(|i| Key::new(b"carts", &i.to_be_bytes()))
             .find(|key| node.partition(key) == partition)
-            .expect("some key falls there");
+            .expect("a key has these homes");
         let hinted = [(key, state(1, data(10)))];
         store_hints(&mut node, &mut hints, &hinted);
         begin_pass(&mut node, &mut hints);

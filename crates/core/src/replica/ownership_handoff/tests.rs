@@ -106,7 +106,7 @@ fn after_a_start_all_partitions_of_other_nodes_are_checked_one_after_the_other()
     for (at, partition) in others.iter().copied().enumerate() {
         begin_pass(&mut node, &mut handoff, partition);
         assert!(!handoff.is_idle());
-        assert_eq!(handoff.open(), others.len() - at, "the one that is looked through is open");
+        assert_eq!(handoff.open(), others.len() - at, "the partition that is being scanned counts as open");
         receive_page(&mut node, &mut handoff, partition, &[], None);
         let last = at + 1 == others.len();
         assert_eq!(handoff.is_idle(), last);
@@ -133,7 +133,7 @@ fn a_partition_is_checked_again_if_a_write_still_waits_for_the_disk() {
     receive_page(&mut node, &mut handoff, partition, &[], None);
     assert!(!handoff.is_idle());
 
-    node.env.pending_storage.complete_update(Ticket(1)).expect("it waits");
+    node.env.pending_storage.complete_update(Ticket(1)).expect("the update is pending");
     begin_pass(&mut node, &mut handoff, partition);
     receive_page(&mut node, &mut handoff, partition, &[], None);
     assert!(handoff.is_idle());
@@ -359,7 +359,7 @@ fn large_records_use_up_the_background_budget() {
     node.run(|cx| handoff.schedule_check(cx, partition));
     begin_pass(&mut node, &mut handoff, partition);
     let ops = receive_page(&mut node, &mut handoff, partition, &records, None);
-    assert!(node.run(|cx| cx.background(1) <= cx.time()), "a question is small");
+    assert!(node.run(|cx| cx.background(1) <= cx.time()), "a confirmation request carries no value");
     reply(&mut node, &mut handoff, ops[0], Err(ReplicaError::Differs));
     assert!(node.run(|cx| cx.background(1) > cx.time()));
 }
@@ -409,7 +409,7 @@ fn a_page_that_failed_or_is_for_another_partition_or_an_older_ring_sends_no_requ
 
     node.rotate_ring();
     assert_eq!(receive_page(&mut node, &mut handoff, partition, &records, None), []);
-    assert_eq!(handoff.open(), 1, "it is looked through again, by the new ring");
+    assert_eq!(handoff.open(), 1, "the partition is scanned again under the new ring");
 }
 
 /// The nodes that have confirmed the state may no longer be the homes.

@@ -49,7 +49,7 @@ fn take_question(node: &mut TestNode) -> Option<Question> {
         return None;
     };
     sent.dedup_by(|(_, left), (_, right)| left == right);
-    assert_eq!(sent.len(), 1, "all are asked the same");
+    assert_eq!(sent.len(), 1, "all members get the same request");
     assert_eq!(looked_up, [StorageOp::Names { keys: keys.iter().map(|(key, _)| key.clone()).collect() }]);
     Some(Question { op, keys, fence })
 }
@@ -78,7 +78,7 @@ fn finish_first_round(node: &mut TestNode, reaper: &mut Reaper, tombstones: &[(K
     receive_tombstones(node, reaper, tombstones);
     node.advance(REAP_AFTER);
     receive_tombstones(node, reaper, tombstones);
-    let first = take_question(node).expect("they are due");
+    let first = take_question(node).expect("the tombstones are due");
     assert_eq!(agree(node, reaper, &all_members(), &first, &keys(tombstones)), Some(0));
 }
 
@@ -171,10 +171,10 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     assert!(take_question(&mut node).is_none());
     node.advance(REAP_AFTER - Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    assert!(take_question(&mut node).is_none(), "they have not been there for long enough");
+    assert!(take_question(&mut node).is_none(), "the tombstones are younger than reap_after");
     node.advance(Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    let first = take_question(&mut node).expect("they are due");
+    let first = take_question(&mut node).expect("the tombstones are due");
     assert_eq!((&first.keys, first.fence), (&digests, 0));
     assert_eq!(reaper.required_fence(first.op), Some(0));
 
@@ -191,7 +191,7 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     assert!(take_question(&mut node).is_none());
     node.advance(Duration::from_nanos(1));
     receive_tombstones(&mut node, &mut reaper, &tombstones);
-    let second = take_question(&mut node).expect("they are due again");
+    let second = take_question(&mut node).expect("the tombstones are due again");
     assert_eq!((&second.keys, second.fence), (&digests, 7));
     assert_eq!(agree(&mut node, &mut reaper, &all_members(), &second, &keys), None);
     assert_eq!(node.take_sent(), [], "the cluster's state must record the reaping first");
@@ -210,7 +210,7 @@ fn a_tombstone_is_reaped_when_all_members_have_agreed_twice() {
     assert_eq!(node.take_events(), reaped.collect::<Vec<_>>());
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
-    assert!(take_question(&mut node).is_none(), "they are done");
+    assert!(take_question(&mut node).is_none(), "the tombstones are reaped");
 }
 
 /// The key is written and deleted again while the members are asked about its first tombstone.
@@ -344,7 +344,7 @@ fn a_reply_counts_once_and_only_in_its_round_and_with_the_required_fence() {
     finish_first_round(&mut node, &mut reaper, &tombstones);
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
-    let question = take_question(&mut node).expect("they are due again");
+    let question = take_question(&mut node).expect("the tombstones are due again");
     assert_eq!(question.fence, 1);
     let keys = keys(&tombstones);
     assert_eq!(agree(&mut node, &mut reaper, &all_members()[..4], &question, &keys), None);
@@ -370,7 +370,7 @@ fn a_disputed_tombstone_starts_from_the_beginning() {
     finish_first_round(&mut node, &mut reaper, &tombstones);
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
-    let second_question = take_question(&mut node).expect("they are due again");
+    let second_question = take_question(&mut node).expect("the tombstones are due again");
     let (both, one) = (keys(&tombstones), keys(&tombstones[..1]));
     agree(&mut node, &mut reaper, &[OTHERS[0]], &second_question, &one);
     agree(&mut node, &mut reaper, &[ME, OTHERS[1], OTHERS[2], OTHERS[3]], &second_question, &both);
@@ -403,7 +403,7 @@ fn a_ring_change_during_a_round_makes_its_tombstones_start_from_the_beginning() 
     assert_eq!(agree(&mut node, &mut reaper, &all_members(), &old_question, &keys), None);
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
-    assert!(take_question(&mut node).is_none(), "it is forgotten until it is met again");
+    assert!(take_question(&mut node).is_none(), "the tombstone is forgotten until a scan finds it again");
 }
 
 /// If the first round gets no reply from a member, the tombstone starts from the beginning. The second round is tried
@@ -444,7 +444,7 @@ fn a_round_has_a_maximum_number_of_keys() {
     receive_tombstones(&mut node, &mut reaper, &tombstones);
     node.advance(REAP_AFTER);
     receive_tombstones(&mut node, &mut reaper, &[]);
-    let first = take_question(&mut node).expect("they are due");
+    let first = take_question(&mut node).expect("the tombstones are due");
     assert_eq!(first.keys, digests(&tombstones[..REAP_BATCH_MAX]));
     assert_eq!(agree(&mut node, &mut reaper, &all_members(), &first, &keys(&tombstones)), None);
     let second = take_question(&mut node).expect("one is left");
@@ -466,13 +466,13 @@ fn a_question_leads_to_a_disk_read_unless_it_is_too_large_or_the_disk_is_busy() 
     let mut node = TestNode::with(|config| config.storage_inflight_max = 1);
     let asked = digests(&tombstones(&node, REAP_BATCH_MAX + 1));
     node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(1), asked.clone()));
-    assert_eq!(node.take_storage_ops(), [], "no node of this kind asks about so many");
+    assert_eq!(node.take_storage_ops(), [], "a request above REAP_BATCH_MAX is ignored");
     let asked = asked[..REAP_BATCH_MAX].to_vec();
     let keys: Vec<Key> = asked.iter().map(|(key, _)| key.clone()).collect();
     node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(1), asked.clone()));
     assert_eq!(node.take_storage_ops(), [StorageOp::Names { keys }]);
     node.run(|cx| Reaper::on_ask(cx, OTHERS[0], OpId(2), asked));
-    assert_eq!(node.take_storage_ops(), [], "the first look is under way");
+    assert_eq!(node.take_storage_ops(), [], "the first scan is running");
 }
 
 /// A home agrees if it stores exactly the tombstone, without hints. Any other node agrees if it stores nothing.
@@ -488,7 +488,7 @@ fn a_node_agrees_only_if_it_has_no_older_version() {
     assert!(agrees(&here, Some(tombstone), false));
     assert!(!agrees(&here, Some(tombstone), true));
     assert!(!agrees(&here, Some(other), false));
-    assert!(!agrees(&here, None, false), "a home that lacks it may get something older");
+    assert!(!agrees(&here, None, false), "a home without the tombstone could accept an older version");
     assert!(agrees(&elsewhere, None, false));
     assert!(!agrees(&elsewhere, Some(tombstone), false));
 }

@@ -1,16 +1,12 @@
 //! Adds a client's write to a record: issues its dot, and determines which stored versions it replaces.
 
-use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::{Record, UpdateError, Write, WriteContent};
-use crate::datatype::{MergedValue, Mutation, Op};
-use crate::flaw::Flaw;
+use crate::datatype::MergedValue;
 use crate::time::WallTime;
-use crate::version::{
-    Actor, Context, Dot, Policy, Siblings, Value, Version, VersionVector, pruned, pruned_by_counter,
-};
+use crate::version::{Actor, Dot, Policy, Siblings, Value, Version, VersionVector, pruned};
 
 impl Record {
     /// Issues a dot for `write`, and adds the write to the record. It returns the dot. The dot belongs to the actor
@@ -47,6 +43,7 @@ impl Record {
                 (dot, past, write.written_at, Value::DataType(Arc::new(value)))
             }
         };
+        assert!(dot.counter > self.siblings.counter(dot.actor), "a write gets a dot that its record knows");
         self.last_dot = Some(dot);
         let version = Version { dot, past, request: write.request, written_at, value, expiry: write.expiry };
         let state = self.siblings.with(version, policy).without_values_behind_tombstone(policy);
@@ -88,7 +85,7 @@ impl Record {
         pruned(&seen, &self.actors(), entries_max)
     }
 
-    fn actors(&self) -> Vec<Actor> {
+    pub(super) fn actors(&self) -> Vec<Actor> {
         self.siblings.versions().iter().map(|version| version.dot.actor).collect()
     }
 
@@ -129,65 +126,5 @@ impl Record {
         };
         let next = self.last_dot.filter(may_continue).and_then(Dot::next);
         next.or_else(|| Dot { actor: mint, counter: highest_known(mint) }.next()).ok_or(UpdateError::Spent)
-    }
-
-    /// Call this before the write is coordinated.
-    pub(super) fn apply_planted_bugs<'a>(
-        &mut self,
-        write: &'a Write,
-        mint: Actor,
-        (past_entries_max, policy): (usize, Policy),
-        flaw: Option<Flaw>,
-    ) -> Cow<'a, Write> {
-        if flaw == Some(Flaw::PruneNewestActor) {
-            let past = pruned_by_counter(&write.context.0, &self.actors(), past_entries_max);
-            let context = Context(past.with_latest(write.context.0.latest()));
-            return Cow::Owned(Write { context, ..write.clone() });
-        }
-        if flaw == Some(Flaw::AssignmentIgnoresContext)
-            && let WriteContent::Changed(mutation) = &write.value
-            && matches!(&mutation.op, Op::Map(op) if op.only_assigns())
-        {
-            let value = WriteContent::Changed(Arc::new(Mutation { op: mutation.op.clone(), context: None }));
-            return Cow::Owned(Write { value, ..write.clone() });
-        }
-        if flaw == Some(Flaw::WinnerForgetsLosers)
-            && policy == Policy::LastWriteWins
-            && self.siblings.latest_time() < Some(write.written_at)
-        {
-            self.siblings = Siblings::default();
-        }
-        if flaw == Some(Flaw::ReceiveKeepsIncarnation) {
-            self.last_dot = self.last_dot.or_else(|| self.last_received_dot(mint));
-        }
-        if flaw == Some(Flaw::VectorsWithoutDots) {
-            return Cow::Owned(self.without_dots(write));
-        }
-        Cow::Borrowed(write)
-    }
-
-    /// Returns the last dot of the store of `mint` that the stored state knows. A planted bug continues the count
-    /// there.
-    fn last_received_dot(&self, mint: Actor) -> Option<Dot> {
-        let seen = self.siblings.context().0;
-        let is_own = |dot: &Dot| dot.actor.node == mint.node && dot.actor.store == mint.store;
-        seen.entries().iter().copied().filter(is_own).max()
-    }
-
-    /// Returns `write` as a coordinator understands it if all siblings share one version vector, which is a planted
-    /// bug. If the client did not know the whole state, the write replaces none of the stored versions.
-    fn without_dots(&self, write: &Write) -> Write {
-        let mut write = write.clone();
-        if !write.context.0.covers(&self.siblings.context().0) {
-            let first_stored = |actor| {
-                let stored = self.siblings.versions().iter().filter(|version| version.dot.actor == actor);
-                stored.map(|version| version.dot.counter).min().unwrap_or(u64::MAX)
-            };
-            let known = write.context.0.entries().iter();
-            let before =
-                known.map(|dot| Dot { counter: dot.counter.min(first_stored(dot.actor) - 1), ..*dot });
-            write.context = Context(before.filter(|dot| dot.counter > 0).collect());
-        }
-        write
     }
 }

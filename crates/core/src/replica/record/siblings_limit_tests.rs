@@ -52,7 +52,8 @@ impl Store {
     fn put(&mut self, context: Context, bytes: u8) -> bool {
         let before = self.record.siblings.value_bytes();
         let (coordinate, within) = self.update(context, bytes);
-        let without_limit = coordinate.apply(Some(&self.record)).expect("nothing else is in the way");
+        let without_limit =
+            coordinate.apply(Some(&self.record)).expect("only the limit on siblings can refuse the write");
         match within.apply(Some(&self.record)) {
             Ok(accepted) => {
                 assert_eq!(accepted, without_limit);

@@ -18,7 +18,7 @@ fn a_rebuilt_record_contains_only_the_state_of_the_other_homes() {
         |siblings: &Siblings| Update::Salvage { siblings: siblings.clone(), policy: Policy::KeepSiblings };
     let rebuilt = rebuild(&elsewhere).apply(None).unwrap().0.unwrap();
     assert_eq!((&rebuilt.siblings, rebuilt.last_dot, rebuilt.hints.len()), (&elsewhere, None, 0));
-    assert_eq!(rebuild(&Siblings::default()).apply(None).unwrap().0, None, "nobody holds anything");
+    assert_eq!(rebuild(&Siblings::default()).apply(None).unwrap().0, None, "no record exists");
     // The record was already rebuilt, and has a new write since then. A second rebuild does not lose that write.
     let written = put(2, Context::default(), 2).apply(Some(&rebuilt)).unwrap().0.unwrap();
     assert_eq!(rebuild(&elsewhere).apply(Some(&written)).unwrap().0, Some(written));
@@ -102,11 +102,7 @@ fn a_forged_context_cannot_make_a_counter_overflow() {
     let (last, change) = apply_update(&put(1, claim(1, Dot::COUNTER_MAX - 1), 1), None);
     assert_eq!(change.dot, Some(Dot { actor: actor(1), counter: Dot::COUNTER_MAX }));
     let (_, change) = apply_update(&put(2, last.siblings.context(), 2), Some(&last));
-    assert_eq!(
-        change.dot,
-        Some(Dot { actor: actor(2), counter: 1 }),
-        "the kept actor has counted all it can"
-    );
+    assert_eq!(change.dot, Some(Dot { actor: actor(2), counter: 1 }), "the record's actor has no dots left");
 }
 
 #[test]

@@ -97,12 +97,16 @@ impl World {
 
     pub fn set_members(&mut self, node: NodeId, members: &[NodeId]) {
         let mut out = Vec::new();
-        self.running.get_mut(&node).expect("up").swim.set_members(self.now, members, &mut out);
+        self.running
+            .get_mut(&node)
+            .expect("the node is running")
+            .swim
+            .set_members(self.now, members, &mut out);
         self.carry_out(node, out);
     }
 
     pub fn crash(&mut self, node: NodeId) -> Instant {
-        self.running.remove(&node).expect("up");
+        self.running.remove(&node).expect("the node is running");
         self.now
     }
 
@@ -203,7 +207,7 @@ impl World {
         *self.sent_to.entry(to).or_default() += 1;
         self.longest = self.longest.max(payload.len());
         let latency = Duration::from_nanos(
-            1 + self.rng.next_u64() % u64::try_from(LATENCY_MAX.as_nanos()).expect("short"),
+            1 + self.rng.next_u64() % u64::try_from(LATENCY_MAX.as_nanos()).expect("the latency fits"),
         );
         let lost = self.rng.next_u64() % 100 < self.loss_percent;
         if !lost && !self.cuts.contains(&(from, to)) {

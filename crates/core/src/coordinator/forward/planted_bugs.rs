@@ -1,0 +1,27 @@
+//! Contains the bodies of the [planted bugs](crate::flaw) in forwards.
+
+use alloc::sync::Arc;
+
+use crate::coordinator::PutRequest;
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+use crate::id::RequestId;
+use crate::message::ForwardMessage;
+
+pub(super) fn change_request_id(cx: &mut Cx, put: &mut PutRequest) {
+    Arc::make_mut(&mut put.write).request = RequestId(u128::from(cx.random()) << 64);
+}
+
+pub(super) fn skips_handshake(cx: &Cx) -> bool {
+    [Flaw::ForwardWithoutHandshake, Flaw::LateForwardIsNew, Flaw::RetryNewCoordinator]
+        .into_iter()
+        .any(|flaw| cx.has(flaw))
+}
+
+/// Turns an offer into a request, which its receiver executes at once.
+pub(super) fn without_handshake(offer: ForwardMessage) -> ForwardMessage {
+    let ForwardMessage::Offer { op, request, key, context, value, needs, time_left, expiry } = offer else {
+        return offer;
+    };
+    ForwardMessage::Request { op, request, key, context, value, needs, time_left, expiry }
+}

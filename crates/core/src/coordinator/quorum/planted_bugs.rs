@@ -1,0 +1,10 @@
+//! Contains the bodies of the [planted bugs](crate::flaw) in quorums.
+
+use super::Tally;
+use crate::id::NodeId;
+
+impl Tally {
+    pub fn add_vote_again(&mut self, node: NodeId) {
+        self.first.by.push(node);
+    }
+}

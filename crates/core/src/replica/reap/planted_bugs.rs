@@ -1,0 +1,17 @@
+//! Contains the bodies of the [planted bugs](crate::flaw) in reaping.
+
+use super::Round;
+use crate::cx::Cx;
+use crate::flaw::Flaw;
+
+pub(super) fn end_on_quorum(cx: &Cx, round: &mut Round) {
+    let answered = cx.env.cluster.active().count().checked_sub(round.unanswered.len());
+    if answered.is_none_or(|answered| answered >= usize::from(cx.n() / 2 + 1)) {
+        round.unanswered.clear();
+    }
+}
+
+/// Such a reaping is not announced, because the disks of the skipped members would count as old copies.
+pub(super) fn skips_members(cx: &Cx) -> bool {
+    cx.has(Flaw::ReapWithHomeDown) || cx.has(Flaw::ReapOnQuorum)
+}
