@@ -60,14 +60,14 @@ ci:
     .ci/run
 
 # Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, digests as wasm32, Prometheus, Riak's clients, and the papers.
-ci-full:
+ci-full $CARGO_INCREMENTAL="0":
     .ci/run
-    ci/fuzz.sh
+    ci/fuzz.sh 500..1500
     ci/madsim.sh
     ci/bench.sh
-    cargo run --release --locked -- fuzz --seeds 0..20000
-    CARTWHEEL_DAMAGE_TRIALS=0..100 cargo test --workspace --locked --test real damage_trials
-    CARTWHEEL_CRASH_IMAGES=2000 cargo test --workspace --locked --test store crash_images
+    cargo run --release --locked -- fuzz --seeds 1500..20000
+    CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
+    CARTWHEEL_CRASH_IMAGES=2000 ci/test.sh --test store crash_images
     ci/wasm.sh
     ci/prometheus.sh
     conformance/run.sh
