@@ -65,12 +65,15 @@ mod tests {
         let dir = parent.path().join("data");
         fs::create_dir(&dir).expect("created");
         let old = DirectoryLock::acquire(&dir).expect("the directory is not locked");
+        // The new directory is locked before it gets its name, because the waiting thread could otherwise rightly take it.
+        let next = parent.path().join("next");
+        fs::create_dir(&next).expect("created");
+        let _new = DirectoryLock::acquire(&next).expect("the new directory is not locked");
         thread::scope(|scope| {
             let waiting = scope.spawn(|| DirectoryLock::acquire_within(&dir, Duration::from_millis(300)));
             thread::sleep(Duration::from_millis(50));
             fs::rename(&dir, parent.path().join("data.old-1")).expect("renamed");
-            fs::create_dir(&dir).expect("created");
-            let _new = DirectoryLock::acquire(&dir).expect("the new directory is not locked");
+            fs::rename(&next, &dir).expect("renamed");
             drop(old);
             let locked = waiting.join().expect("no panic");
             assert!(locked.is_err(), "two processes would use the new directory");
