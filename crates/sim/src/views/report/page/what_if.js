@@ -65,7 +65,8 @@ export function startExplorer(given) {
       row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Ask ${SEEDS} seeds`))),
   );
   // The browser keeps the state of its history across a reload.
-  if (history.state?.changes?.length) apply(history.state.changes);
+  const { spans } = state;
+  if (history.state?.changes?.length) apply(history.state.changes).then(() => ((state.spans = spans), changed()));
   if (!run.cause) return;
   showWhy("Other seeds are being asked, with and without each fault…");
   ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
