@@ -1,3 +1,5 @@
+//! Defines version vectors, which are the paper's vector clocks (section 4.4).
+
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};
