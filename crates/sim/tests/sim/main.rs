@@ -1,13 +1,20 @@
-//! The tests are one program, because each further one would compile and link the same generic code again.
+//! The tests are one program, because each further one would compile and link the same generic code again. Every test that
+//! runs a simulation belongs here: as a unit test, it would make the compiler optimize the whole simulator a second time.
 
 mod cause;
+mod chrome;
 mod determinism;
 mod faults;
 mod figures;
+mod jsonl;
 mod lab;
+mod mutants;
+mod page;
 mod released_items;
 mod replay;
+mod scenario_files;
 mod scenarios;
+mod shiviz;
 mod shrink;
 mod smoke;
 mod verdict;

@@ -16,8 +16,8 @@ use self::recording::{Image, Recording};
 use crate::support::open;
 use crate::writer::Promises;
 
-/// The default number of images.
-const IMAGES: usize = 300;
+/// The default number of images. `just ci-full` tries 2,000.
+const IMAGES: usize = 100;
 const POWER_CUTS_PER_DIRECTORY: usize = 6;
 /// The number of times that the program is killed and started again before the power fails.
 const KILLS_PER_RECORDING: usize = 2;
