@@ -67,7 +67,7 @@ ci-full $CARGO_INCREMENTAL="0":
     ci/bench.sh
     cargo run --release --locked -- fuzz --seeds 1500..20000
     CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
-    CARTWHEEL_CRASH_IMAGES=2000 ci/test.sh --test store crash_images
+    CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 ci/test.sh --test store -- crash_images a_flipped_bit
     ci/wasm.sh
     ci/prometheus.sh
     conformance/run.sh

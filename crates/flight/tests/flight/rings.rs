@@ -26,14 +26,17 @@ fn outcomes(dir: &Path) -> Vec<(u64, Outcome)> {
 
 #[test]
 fn the_oldest_segments_are_deleted_and_the_others_can_still_be_read() {
-    // Only a node that starts shortly before the end of a run has a boot that fits.
-    let has_both = |(cut, whole)| cut > 0 && whole > 0;
-    assert!((5..40).map(cut_and_whole_boots).any(has_both));
-}
-
-fn cut_and_whole_boots(seed: u64) -> (u32, u32) {
     const ROOM: u64 = 16 << 10;
-    let scenario = swarm::scenario(seed);
+    // Only a node that starts shortly before the end of a run has a boot that fits.
+    let text = "
+        name = ''
+        about = ''
+        duration = '10s'
+        settle = '30s'
+        cluster = { nodes = 3, partitions = 8 }
+        workload.cart = { clients = 2, carts = 2, think.fixed.value = '100ms' }
+        fault = [{ crash = { at = '9900ms', lasts = '90ms', node = 1 } }]";
+    let (scenario, seed) = (text.parse().expect("the scenario is valid"), 1);
     let run = record_simulation(
         &scenario,
         seed,
@@ -57,8 +60,8 @@ fn cut_and_whole_boots(seed: u64) -> (u32, u32) {
             }
         }
     }
-    assert!(read > 100 && read < run.inputs, "seed {seed}: {read} of {}", run.inputs);
-    (cut, whole)
+    assert!(read > 100 && read < run.inputs, "{read} of {}", run.inputs);
+    assert!(cut > 0 && whole > 0, "{cut} boots are cut, and {whole} are whole");
 }
 
 #[test]

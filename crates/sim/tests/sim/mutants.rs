@@ -1,4 +1,3 @@
-
 use cartwheel_sim::corpus::mutate;
 use cartwheel_sim::nemesis::Budget;
 use cartwheel_sim::scenario::{Fault, Scenario, Span};

@@ -1,4 +1,3 @@
-
 use cartwheel_sim::report::page::write;
 use cartwheel_sim::scenario::Scenario;
 use cartwheel_sim::{run_recorded, swarm};

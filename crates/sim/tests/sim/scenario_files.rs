@@ -1,4 +1,3 @@
-
 use cartwheel_sim::scenario::{ListingSpec, Scenario, Span};
 use cartwheel_sim::{run_and_spell_out, swarm};
 

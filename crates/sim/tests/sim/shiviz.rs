@@ -1,4 +1,3 @@
-
 use std::collections::BTreeMap;
 
 use cartwheel_sim::trace::{Format, SHIVIZ_PARSER};

@@ -183,9 +183,11 @@ fn damage_each_file(name: &str, damages: impl Fn(&[u8]) -> Vec<Vec<u8>>) {
 
 #[test]
 fn a_flipped_bit_is_reported_or_harmless() {
-    // In a small file the test flips a bit of every third byte, so it hits each field.
+    // In a small file the test flips a bit of every third byte, so it hits each field. `just ci-full` flips more in large ones.
+    let flips: usize =
+        std::env::var("CARTWHEEL_FLIPS_PER_FILE").map_or(10, |it| it.parse().expect("a number"));
     damage_each_file("bit", |whole| {
-        let step = (whole.len() / 40).max(3);
+        let step = if whole.len() < 160 { 3 } else { (whole.len() / flips).max(3) };
         let flipped = |at: usize| {
             let mut damaged = whole.to_vec();
             damaged[at] ^= 1 << (at / step % 8);
