@@ -20,7 +20,12 @@ else
   "$cartwheel" fuzz --seeds "$seeds"
   "$cartwheel" fuzz --data-types --seeds "$seeds"
   for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
-    "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
+    if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
+      # No client gets to write here, so only oracles have a case, and `fuzz` fails a campaign that has checked no guarantee.
+      for seed in 1 2; do "$cartwheel" sim run "$file" --seed $seed; done
+    else
+      "$cartwheel" fuzz --scenario "$file" --seeds 1..3 --shrink 0s
+    fi
   done
   for file in sim-scenarios/datatypes/*.toml; do
     "$cartwheel" fuzz --scenario "$file" --seeds 0..25

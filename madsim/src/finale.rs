@@ -91,7 +91,7 @@ fn check_reports(reports: &[NodeReport]) -> Result<(), String> {
             () if !report.hints.is_empty() => format!("keeps hints: {:?}", report.hints),
             () if !report.hints_idle => "has hints to deliver".to_owned(),
             () if report.handoff_open > 0 => format!("has {} partitions to hand over", report.handoff_open),
-            () if hinted > 0 => format!("has hints: {hinted} records on its disk are owed to others"),
+            () if hinted > 0 => format!("has hints: {hinted} records on its disk have hints for others"),
             () => continue,
         };
         return Err(format!("{node} {wrong}"));

@@ -26,7 +26,7 @@ use self::running::{Put, WaitingCaller};
 use super::Caller;
 use super::remote_puts::RemotePuts;
 use super::request_memory::{RequestMemory, RequestStatus};
-use crate::boundary::{Answer, ClientError, Event, QuorumKind};
+use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::datatype::Refusal;
 use crate::deadlines::Timer;
@@ -94,12 +94,12 @@ impl Puts {
         if matches!(status, Some(RequestStatus::Running(_) | RequestStatus::Done { .. })) {
             cx.event(Event::RequestRepeated { request: put.write.request });
         }
-        let waiting = WaitingCaller { caller, expires_at: put.expires_at };
+        let waiting = WaitingCaller { caller, expires_at: put.expires_at, needs: put.needs };
         let earlier_dot = match status {
             Some(RequestStatus::Running(op)) => {
                 if let Some(running) = self.running.get_mut(&op) {
                     running.add_caller(cx, op, waiting);
-                    self.follow_ring(cx, op);
+                    self.follow_changes(cx, op);
                 }
                 return;
             }
@@ -123,7 +123,7 @@ impl Puts {
 
     /// Finishes a put of another coordinator, whose write has `dot` in `state`.
     pub fn adopt(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest, state: Siblings, dot: Dot) {
-        let callers = vec![WaitingCaller { caller, expires_at: put.expires_at }];
+        let callers = vec![WaitingCaller { caller, expires_at: put.expires_at, needs: put.needs }];
         self.replicate(cx, callers, put, (state, Some(dot)), &[]);
     }
 
@@ -150,16 +150,23 @@ impl Puts {
     }
 
     /// Begins a put anew if callers wait for it and the ring has changed, because a quorum of former homes need not meet the
-    /// quorum of a get. The function returns whether it has done so.
-    fn follow_ring(&mut self, cx: &mut Cx, op: OpId) -> bool {
+    /// quorum of a get. So it does if all of them ask for other quorums. The function returns whether it has done so.
+    fn follow_changes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let is_old = |put: &Put| put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
-        self.running.get(&op).is_some_and(|put| is_old(put)) && self.begin_anew(cx, op, &[])
+        self.running.get(&op).is_some_and(|put| is_old(put) || put.next_needs().is_some())
+            && self.begin_anew(cx, op, &[])
     }
 
     /// Chooses the nodes for a write with a dot again, if callers wait for it. The function returns whether it has done so.
     fn begin_anew(&mut self, cx: &mut Cx, op: OpId, silent_nodes: &[NodeId]) -> bool {
         let Some(put) = self.running.get_mut(&op).filter(|put| !put.callers.is_empty()) else { return false };
         let Some(state) = put.new_state.clone() else { return false };
+        if let Some(needs) = put.next_needs() {
+            put.request.needs = needs;
+            if needs.total <= 1 {
+                cx.env.lone_writes.on_put(cx.env.boot.number);
+            }
+        }
         let (callers, request) = (core::mem::take(&mut put.callers), put.request.clone());
         self.finish(cx, op);
         self.replicate(cx, callers, request, state, silent_nodes);
@@ -203,7 +210,7 @@ impl Puts {
         let state = (change.siblings.clone(), change.dot);
         put.new_state = Some(state.clone());
         put.report_large_siblings(cx);
-        if !self.follow_ring(cx, op)
+        if !self.follow_changes(cx, op)
             && let Some(put) = self.running.get_mut(&op)
         {
             put.send_state(cx, op, state);
@@ -357,7 +364,7 @@ impl Puts {
         // A put with a long timeout must not hold up a ring change.
         let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
         let silent_nodes = put.must_move_fallback(cx).then(|| put.slots.silent_nodes());
-        if is_overdue && self.follow_ring(cx, op) {
+        if (is_overdue || put.next_needs().is_some()) && self.follow_changes(cx, op) {
             return Vec::new();
         }
         if silent_nodes.is_some_and(|nodes| self.begin_anew(cx, op, &nodes)) {
@@ -413,11 +420,12 @@ impl Puts {
             return;
         }
         if !put.callers.is_empty() && put.slots.have_all_replied() && !put.awaits_vote(cx) {
-            let (quorum, needed, got) = put.tally.missed(QuorumKind::W, QuorumKind::Pw);
-            put.respond(cx, &Err(ClientError::QuorumUnmet { quorum, needed, got }));
+            put.report_unmet_quorum(cx);
         }
         if put.callers.is_empty() {
             self.finish(cx, op);
+        } else if put.next_needs().is_some() {
+            self.begin_anew(cx, op, &[]);
         }
     }
 

@@ -3,8 +3,8 @@
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::{Change, Share};
 use cartwheel_core::message::{Message, ReplicaMessage};
-use cartwheel_core::version::Context;
-use cartwheel_core::{AdminOp, ClientError, Quorum, WriteOptions};
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{AdminOp, ClientError, ClientOp, Quorum, WriteOptions};
 
 use crate::lab::TestCluster;
 use crate::{LONG, SHORT};
@@ -29,6 +29,24 @@ fn a_put_succeeds_when_the_missing_home_is_back() {
     cluster.cut.clear();
     cluster.advance(LONG);
     assert_eq!(cluster.values(put), ["milk"]);
+}
+
+#[test]
+fn a_repetition_with_a_smaller_quorum_outlives_the_first_attempt() {
+    let mut cluster = TestCluster::new(3);
+    cluster.cut.insert(3);
+    let [first, again] = [(LONG, all()), (3 * LONG, WriteOptions::default())].map(|(timeout, options)| {
+        cluster.timeout = Some(timeout);
+        cluster.ask(
+            1,
+            77,
+            ClientOp::Put { context: Context::EMPTY, value: Value::Data("milk".into()), options },
+        )
+    });
+    cluster.advance(2 * LONG);
+    assert_eq!(cluster.reply(first), Some(&Err(ClientError::Timeout { needed: 3, got: 2 })));
+    assert_eq!(cluster.values(again), ["milk"]);
+    assert_eq!(cluster.disk(1).0, ["milk"], "the write has one dot");
 }
 
 #[test]

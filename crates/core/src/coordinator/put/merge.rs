@@ -33,7 +33,7 @@ impl Puts {
         let (context, value) = (Context::EMPTY, Value::Tombstone.into());
         let write =
             Arc::new(Write { request, context, value, written_at: cx.now.wall, expiry: Expiry::NEVER });
-        let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at }];
+        let callers = vec![WaitingCaller { caller: Caller::Client(call), expires_at, needs }];
         self.replicate(
             cx,
             callers,

@@ -7,7 +7,7 @@ use super::slots::Slots;
 use super::{PutRequest, answer_caller};
 use crate::boundary::{Answer, ClientError, Event, QuorumKind};
 use crate::coordinator::Caller;
-use crate::coordinator::quorum::{HomeSet, Role, Tally};
+use crate::coordinator::quorum::{HomeSet, Needs, Role, Tally};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -60,6 +60,8 @@ pub(super) struct Put {
 pub(super) struct WaitingCaller {
     pub caller: Caller,
     pub expires_at: Instant,
+    /// A repetition can have other quorums than the put, for example if the properties of the bucket have changed meanwhile.
+    pub needs: Needs,
 }
 
 impl Put {
@@ -238,6 +240,20 @@ impl Put {
             self.rearm(cx, op, self.timer_at);
         } else {
             answer_caller(cx, waiting.caller, Err(ClientError::Overloaded { limit: CALLERS_MAX as u32 }));
+        }
+    }
+
+    /// Returns the quorums of the next caller, if no caller waits for the present ones any more.
+    pub fn next_needs(&self) -> Option<Needs> {
+        let next = self.callers.first()?.needs;
+        self.callers.iter().all(|waiting| waiting.needs != self.request.needs).then_some(next)
+    }
+
+    /// Callers with other quorums go on waiting.
+    pub fn report_unmet_quorum(&mut self, cx: &mut Cx) {
+        let (quorum, needed, got) = self.tally.missed(QuorumKind::W, QuorumKind::Pw);
+        for waiting in self.callers.extract_if(.., |waiting| waiting.needs == self.request.needs) {
+            answer_caller(cx, waiting.caller, Err(ClientError::QuorumUnmet { quorum, needed, got }));
         }
     }
 
