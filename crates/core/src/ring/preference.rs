@@ -20,6 +20,11 @@ impl PreferenceList {
         Self { nodes, homes }
     }
 
+    /// Returns the same nodes, of which the first `n` count as homes.
+    pub(crate) fn with_homes(&self, n: u8) -> Self {
+        Self::new(Arc::clone(&self.nodes), n)
+    }
+
     /// Adds the nodes of `other` that are not in this list, as the last fallbacks.
     pub(super) fn with_fallbacks_of(self, other: &Self) -> Self {
         let missing = other.nodes.iter().filter(|node| !self.nodes.contains(node));

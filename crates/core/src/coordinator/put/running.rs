@@ -76,7 +76,13 @@ impl Put {
         silent_nodes: &[NodeId],
     ) -> (Self, Option<NodeId>) {
         let (needs, now) = (request.needs, cx.time());
-        let placement = cx.placement(&request.key, needs.n);
+        let mut placement = cx.placement(&request.key, needs.n);
+        let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
+        // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes of the list then
+        // complete a second set, and hand their copies over later.
+        if needs.total > cx.n() && placement.joint.is_none() {
+            (placement.joint, n_of_sets) = (Some(placement.list.with_homes(needs.n)), [cx.n(), needs.n]);
+        }
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
             cx.env.is_unavailable(node) || silent_nodes.contains(&node)
         });
@@ -86,7 +92,7 @@ impl Put {
             ring: cx.env.cluster.ring.version(),
             callers,
             tally: if placement.joint.is_some() {
-                Tally::joint(needs).within(cx.env.cluster.ring.n_of_read_and_joint())
+                Tally::joint(needs).within(n_of_sets)
             } else {
                 Tally::new(needs)
             },

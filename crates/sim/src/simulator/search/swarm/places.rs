@@ -1,5 +1,7 @@
 //! Draws zones with their clients, latencies by kind of message, listed homes, and read policies.
 
+use cartwheel_core::Quorum;
+
 use super::pick;
 use crate::scenario::{Latency, PublishedLatencies, ReadPolicySpec, Scenario, Span, ZoneSpec};
 use crate::simulator::streams::Stream;
@@ -41,8 +43,12 @@ fn draw_zones(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.zone[0].nodes = (1..=stream.below(3) as u32).take(scenario.cluster.nodes as usize).collect();
     let min = Span::from_ms(pick(stream, &[0, 2, 10, 25]));
     // With the short timeout of a cluster of many nodes, no reply from a distant zone would ever come in time.
-    let min =
-        if scenario.cluster.replica_timeout < Span::from_ms(20) { min.min(Span::from_ms(2)) } else { min };
+    // A longer one is no better if a get needs a second node, one way takes as long, and one late reply makes a node suspect.
+    // The README names this limit.
+    let cluster = &scenario.cluster;
+    let is_too_far = cluster.replica_timeout < Span::from_ms(20)
+        || (cluster.r.0 != Quorum::Count(1) && cluster.replica_timeout <= min && cluster.suspect_after == 1);
+    let min = if is_too_far { min.min(Span::from_ms(2)) } else { min };
     scenario.network.between_zones = Some(Latency::Exponential { min, mean: Span::from_ms(1) });
 }
 
