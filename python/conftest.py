@@ -3,6 +3,7 @@ import itertools
 import json
 import os
 import random
+import signal
 import socket
 import subprocess
 import time
@@ -13,6 +14,9 @@ import pytest
 
 import cartwheel
 from cartwheel._command import binary
+
+# A shell's background job ignores SIGINT, and so do its children. The tests of Ctrl-C would then never end.
+signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 @dataclass
