@@ -80,8 +80,7 @@ impl Machines {
             Requester::Exchanges => self.exchanges.awaits_reply(op),
             Requester::Rebuilder => self.rebuilder.awaits_reply(op),
             Requester::Rescue => self.rescue.awaits_reply(op),
-            // A late page can end a pass with open requests. They stay until their replies come, or a later pass times out.
-            Requester::Handoff => true,
+            Requester::Handoff => self.handoff.awaits_reply(op),
         }
     }
 }

@@ -139,8 +139,7 @@ impl OwnershipHandoff {
             let after = pass.next.take();
             return self.scan(cx, after, limit);
         }
-        if let Some(pass) = self.pass.take() {
-            cx.env.peer_requests.end_all(Requester::Handoff);
+        if let Some(pass) = self.abandon_pass(cx) {
             self.unchecked.insert(pass.partition);
             return self.schedule_pass(cx);
         }
@@ -166,6 +165,12 @@ impl OwnershipHandoff {
             last_step: None,
         });
         self.request_page(cx, None);
+    }
+
+    fn abandon_pass(&mut self, cx: &mut Cx) -> Option<Pass> {
+        let pass = self.pass.take()?;
+        pass.requests.keys().for_each(|op| cx.env.peer_requests.end(*op));
+        Some(pass)
     }
 
     /// Returns the partitions of other nodes for which the store has not applied all updates. It may answer a scan before it
@@ -200,13 +205,13 @@ impl OwnershipHandoff {
     pub fn on_page(&mut self, cx: &mut Cx, partition: Partition, result: Result<Page, StorageError>) {
         let Some(pass) = self.pass.as_mut().filter(|pass| pass.partition == partition) else { return };
         let (Ok(page), true) = (result, pass.ring == cx.env.cluster.ring.version()) else {
-            self.pass = None;
+            self.abandon_pass(cx);
             return self.schedule_check(cx, partition);
         };
         pass.next = page.next;
         let homes = cx.env.cluster.ring.partition_placement(partition, cx.n()).homes();
         if homes.contains(&cx.me()) {
-            self.pass = None;
+            self.abandon_pass(cx);
             return self.schedule_pass(cx);
         }
         for (key, siblings) in page.records {
@@ -328,6 +333,10 @@ impl OwnershipHandoff {
         {
             cx.rearm(&mut self.timer, cx.time() + cx.env.config.handoff_interval, Timer::Handoff);
         }
+    }
+
+    pub fn awaits_reply(&self, op: OpId) -> bool {
+        self.pass.as_ref().is_some_and(|pass| pass.requests.contains_key(&op))
     }
 
     pub fn check_invariants(&self, node: &Inspection) {

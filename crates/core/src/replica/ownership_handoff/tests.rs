@@ -412,6 +412,16 @@ fn a_page_that_failed_or_is_for_another_partition_or_an_older_ring_sends_no_requ
     assert_eq!(handoff.open(), 1, "the partition is scanned again under the new ring");
 }
 
+/// The page belongs to an earlier pass over the same partition, which has timed out.
+#[test]
+fn a_late_page_that_ends_a_pass_also_ends_its_requests() {
+    let mut node = TestNode::new();
+    let (mut handoff, partition, ..) = request_confirmations(&mut node, 1);
+    assert!(node.env.peer_requests.oldest().is_some());
+    node.run(|cx| handoff.on_page(cx, partition, Err(StorageError::Failed)));
+    assert_eq!(node.env.peer_requests.oldest(), None);
+}
+
 /// The nodes that have confirmed the state may no longer be the homes.
 #[test]
 fn no_record_is_deleted_if_the_ring_changed_before_the_replies() {
