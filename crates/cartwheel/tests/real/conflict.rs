@@ -1,5 +1,5 @@
 use crate::cluster::Cluster;
-use crate::http::{get, put, send};
+use crate::http::{get, put, put_as, send};
 
 #[test]
 fn concurrent_writes_are_both_returned_until_a_client_reconciles_them() {
@@ -57,6 +57,22 @@ fn a_retried_request_writes_once() {
     let location = made[0].header("location").expect("a location");
     assert_eq!(made[1].header("location"), Some(location));
     assert_eq!(get(cluster.http(1), location).expect("answered").values(), ["milk"]);
+}
+
+#[test]
+fn each_repetition_of_a_write_gets_its_own_quorum() {
+    let mut cluster = Cluster::of_three();
+    let (node, cart) = (cluster.http(0), "/buckets/carts/keys/clara");
+    let status = |options: &str| {
+        let id = "0123456789abcdef0123456789abcdef";
+        put_as(node, &format!("{cart}?{options}"), id, None, "milk").expect("answered").status
+    };
+    cluster.nodes[2].kill();
+    assert_eq!(["w=2", "w=3&timeout=500", "w=2"].map(status), [204, 503, 204]);
+    cluster.nodes[2].start();
+    cluster.wait_until_drained();
+    assert_eq!(status("w=3"), 204);
+    assert_eq!(get(cluster.http(2), cart).expect("answered").values(), ["milk"]);
 }
 
 #[test]

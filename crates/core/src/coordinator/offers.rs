@@ -7,6 +7,7 @@ use alloc::collections::BTreeMap;
 
 use super::Caller;
 use super::put::PutRequest;
+use super::quorum::Needs;
 use crate::cx::{Cx, WAITING_VALUE_BYTES_MAX};
 use crate::deadlines::Timer;
 use crate::id::{NodeId, OpId, RequestId};
@@ -21,7 +22,7 @@ pub(crate) struct Offers {
     value_bytes: u64,
     /// The identities of the last `request_memory_max` puts that were allowed to proceed. They depend on the values, so no message
     /// may contain them: a recording with redacted values could not be replayed.
-    executed: BTreeMap<OpId, (Caller, RequestId)>,
+    executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
 }
 
 impl Offers {
@@ -53,16 +54,17 @@ impl Offers {
     /// Uses up a ticket of `caller` to execute its put.
     pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         let put = self.take(cx, caller, ticket)?;
-        self.executed.insert(ticket, (caller, put.write.identity()));
+        self.executed.insert(ticket, (caller, put.write.identity(), put.needs));
         if self.executed.len() > cx.env.config.request_memory_max as usize {
             self.executed.pop_first();
         }
         Some(put)
     }
 
-    /// Returns the identity of the put for which `caller` has redeemed `ticket`.
-    pub fn executed(&self, caller: Caller, ticket: OpId) -> Option<RequestId> {
-        self.executed.get(&ticket).filter(|(owner, _)| *owner == caller).map(|(_, identity)| *identity)
+    /// Returns the identity and the quorums of the put for which `caller` has redeemed `ticket`.
+    pub fn executed(&self, caller: Caller, ticket: OpId) -> Option<(RequestId, Needs)> {
+        let &(owner, identity, needs) = self.executed.get(&ticket)?;
+        (owner == caller).then_some((identity, needs))
     }
 
     pub fn remove(&mut self, cx: &mut Cx, ticket: OpId) -> Option<PutRequest> {

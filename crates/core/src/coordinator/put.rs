@@ -24,6 +24,7 @@ use alloc::vec::Vec;
 pub(crate) use self::request::PutRequest;
 use self::running::{Put, WaitingCaller};
 use super::Caller;
+use super::quorum::Needs;
 use super::remote_puts::RemotePuts;
 use super::request_memory::{RequestMemory, RequestStatus};
 use crate::boundary::{Answer, ClientError, Event};
@@ -85,7 +86,7 @@ impl Puts {
         self.running.get(&op).is_some_and(|put| put.is_stalled)
     }
 
-    /// If the same request is running or has succeeded, the caller gets the same response.
+    /// If the same request is running or has succeeded, the caller gets the same response, provided that this meets its quorums.
     pub fn start(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let identity = put.write.identity();
         let done_elsewhere =
@@ -103,10 +104,10 @@ impl Puts {
                 }
                 return;
             }
-            Some(RequestStatus::Done { answer: Some(answer), .. }) => {
+            Some(RequestStatus::Done { answer: Some((answer, met)), .. }) if met.implies(put.needs) => {
                 return answer_caller(cx, caller, Ok(answer));
             }
-            Some(RequestStatus::Done { dot, answer: None } | RequestStatus::Tried(dot)) => Some(dot),
+            Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(dot),
             None => None,
         };
         if put.needs.total <= 1 {
@@ -174,9 +175,9 @@ impl Puts {
     }
 
     /// Returns what this node can still say about a forwarded put that it does not work on.
-    pub fn recall(&self, op: OpId, identity: RequestId, key: &Key) -> ForwardMessage {
+    pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
-            Some(RequestStatus::Done { answer: Some(answer), .. }) => {
+            Some(RequestStatus::Done { answer: Some((answer, met)), .. }) if met.implies(needs) => {
                 return ForwardMessage::Reply { op, result: Ok(answer.clone()) };
             }
             Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
@@ -251,7 +252,7 @@ impl Puts {
         put.request.may_be_done = put.is_in_doubt();
         let returned = put.take_callers(|caller| matches!(caller, Caller::Client(_)));
         // A peer that has forwarded the put asks the next node by itself.
-        put.respond(cx, &Err(ClientError::StorageFailed));
+        put.fail(cx, &ClientError::StorageFailed);
         self.finish(cx, op);
         returned
     }
@@ -285,7 +286,7 @@ impl Puts {
     fn refuse(&mut self, cx: &mut Cx, op: OpId, error: ClientError) {
         if let Some(put) = self.running.get_mut(&op) {
             let error = if put.is_in_doubt() { put.timeout() } else { error };
-            put.respond(cx, &Err(error));
+            put.fail(cx, &error);
             self.finish(cx, op);
         }
     }
@@ -403,9 +404,13 @@ impl Puts {
             if answer.by.iter().any(|&node| !put.slots.is_home(node)) {
                 cx.event(Event::SloppyWrite { key: put.request.key.clone() });
             }
-            let result = Ok(answer);
-            put.respond(cx, &result);
-            if let (Ok(answer), Some(dot)) = (result, dot) {
+            put.acknowledge(cx, &answer);
+            if !put.callers.is_empty() {
+                self.begin_anew(cx, op, &[]);
+                return;
+            }
+            if let Some(dot) = dot {
+                let answer = (answer, put.request.needs);
                 let memory_max = cx.env.config.request_memory_max;
                 self.memory.record_success(put.identity, &put.request.key, dot, answer, memory_max);
             }

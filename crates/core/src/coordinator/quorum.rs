@@ -59,6 +59,13 @@ impl Needs {
         self.validate_for(config.n)
     }
 
+    /// Returns whether all nodes that meet these needs also meet `other`. With a lower N, the last homes are fallbacks.
+    pub(crate) fn implies(self, other: Self) -> bool {
+        let homes = |needs: Self| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) };
+        let remaining_homes = homes(self).saturating_sub(self.n.saturating_sub(other.n));
+        self.total >= other.total && remaining_homes >= homes(other) && (other.sloppy || !self.sloppy)
+    }
+
     pub(crate) fn validate_for(&self, n: u8) -> Result<(), InvalidRequest> {
         resolve_n(Some(self.n), n)?;
         Quorum::Count(self.total).resolve(Quorum::One, self.n)?;
@@ -324,6 +331,18 @@ mod tests {
             tally.withdraw_vote(NodeId(gone.into()));
             let without = cast(&|node| node != gone);
             (tally.by, tally.first, tally.second) == (without.by, without.first, without.second)
+        }
+
+        fn nodes_that_meet_a_quorum_meet_all_that_it_implies(first: (u8, u8, u8, bool), second: (u8, u8, u8, bool)) -> bool {
+            let [first, second] = [first, second]
+                .map(|(n, total, homes, sloppy)| Needs { n: n % 2 + 2, total: total % 2 + 1, homes: homes % 3, sloppy });
+            // Each bit of `nodes` is a place in the preference list.
+            let is_met = |needs: Needs, nodes: u8| {
+                let homes = (nodes % (1 << needs.n)).count_ones();
+                let votes = if needs.sloppy { nodes.count_ones() } else { homes };
+                votes >= needs.total.into() && homes >= needs.homes.into()
+            };
+            first.implies(first) && (!first.implies(second) || (0..32).all(|nodes| !is_met(first, nodes) || is_met(second, nodes)))
         }
 
         fn two_majorities_share_a_node(n: u8) -> bool {

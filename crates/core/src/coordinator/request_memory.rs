@@ -2,6 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
+use super::quorum::Needs;
 use super::recent_puts::RecentPuts;
 use crate::boundary::Answer;
 use crate::id::{OpId, RequestId};
@@ -23,8 +24,9 @@ pub(crate) enum RequestStatus {
     Running(OpId),
     /// Too few nodes confirmed the put in time. When it is repeated, the version is sent again under the same dot.
     Tried(Dot),
-    /// The put has succeeded. If the response was not kept, the version is sent again when the put is repeated.
-    Done { dot: Dot, answer: Option<Answer> },
+    /// The put has succeeded. The response is kept with the quorums that it has met. Without it, or if a repetition
+    /// needs more, the version is sent again.
+    Done { dot: Dot, answer: Option<(Answer, Needs)> },
 }
 
 /// Contains all running puts, and the last `request_memory_max` puts that have ended and have created a version.
@@ -52,11 +54,11 @@ impl RequestMemory {
         request: RequestId,
         key: &Key,
         dot: Dot,
-        answer: Answer,
+        (answer, met): (Answer, Needs),
         memory_max: u32,
     ) {
         let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
-        let status = RequestStatus::Done { dot, answer: is_kept.then_some(answer) };
+        let status = RequestStatus::Done { dot, answer: is_kept.then_some((answer, met)) };
         if self.running.remove(&(request, key.clone())).is_none() {
             self.forget_ended(request, key);
         }
@@ -88,7 +90,7 @@ impl RequestMemory {
         }
         while self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len() {
             if let Some(RequestStatus::Done { answer, .. }) = self.ended.at_mut(self.without_answer)
-                && let Some(answer) = answer.take()
+                && let Some((answer, _)) = answer.take()
             {
                 self.answers_bytes -= bytes_of(&answer).unwrap_or(0);
             }
@@ -112,7 +114,9 @@ impl RequestStatus {
     fn answer_bytes(&self) -> u64 {
         match self {
             Self::Running(_) | Self::Tried(_) => 0,
-            Self::Done { answer, .. } => answer.as_ref().and_then(bytes_of).unwrap_or(0),
+            Self::Done { answer, .. } => {
+                answer.as_ref().and_then(|(answer, _)| bytes_of(answer)).unwrap_or(0)
+            }
         }
     }
 }
@@ -165,7 +169,8 @@ mod tests {
         let siblings = Siblings::from_versions(vec![version]);
         let answer = Answer::new(&siblings, Policy::KeepSiblings, Some(DOT), vec![NodeId(1)]);
         memory.record_start(RequestId(request), &key(), OpId(1));
-        memory.record_success(RequestId(request), &key(), DOT, answer, memory_max);
+        let met = Needs { n: 3, total: 1, homes: 0, sloppy: true };
+        memory.record_success(RequestId(request), &key(), DOT, (answer, met), memory_max);
     }
 
     #[test]

@@ -66,8 +66,8 @@ impl Machines {
         }
         let message = if cx.env.waiting_forwarders.contains(&(from, op)) {
             ForwardMessage::Accepted { op }
-        } else if let Some(identity) = self.offers.executed(caller, ticket) {
-            self.puts.recall(op, identity, key)
+        } else if let Some((identity, needs)) = self.offers.executed(caller, ticket) {
+            self.puts.recall(op, identity, key, needs)
         } else {
             ForwardMessage::Ended { op, dot: None }
         };

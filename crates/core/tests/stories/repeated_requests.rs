@@ -1,6 +1,8 @@
 //! Tests that a request that is repeated under its id is executed only once.
 
 use cartwheel_core::datatype::Op;
+use cartwheel_core::id::CallId;
+use cartwheel_core::message::{ForwardMessage, Message};
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{ClientError, ClientOp, Event, Key, Quorum, WriteOptions};
 
@@ -28,6 +30,76 @@ fn a_repeated_request_does_not_undo_a_later_write_at_another_home() {
     cluster.put_as(1, 78, "bread", cluster.reply(first).unwrap().as_ref().unwrap().context());
     let again = cluster.put_as(2, 77, "milk", Context::EMPTY);
     assert_eq!(cluster.values(again), ["bread"]);
+}
+
+fn put_milk(cluster: &mut TestCluster, node: u64, options: WriteOptions) -> CallId {
+    cluster.ask(
+        node,
+        77,
+        ClientOp::Put { context: Context::EMPTY, value: Value::Data("milk".into()), options },
+    )
+}
+
+fn with_w(w: Quorum) -> WriteOptions {
+    WriteOptions { w, ..WriteOptions::default() }
+}
+
+#[test]
+fn a_repetition_does_not_inherit_the_success_of_a_weaker_quorum() {
+    let two_homes = WriteOptions { pw: Some(Quorum::Count(2)), ..WriteOptions::default() };
+    let no_fallbacks = WriteOptions { sloppy: false, ..WriteOptions::default() };
+    for stricter in [with_w(Quorum::All), two_homes, no_fallbacks] {
+        let mut cluster = TestCluster::new(5);
+        cluster.cut.extend([2, 3, 5]);
+        let first = put_milk(&mut cluster, 1, WriteOptions::default());
+        cluster.advance(LONG);
+        assert_eq!(cluster.values(first), ["milk"]);
+
+        let again = put_milk(&mut cluster, 1, stricter.clone());
+        cluster.advance(LONG);
+        assert!(matches!(cluster.reply(again), Some(Err(_))), "{stricter:?}: {:?}", cluster.reply(again));
+
+        cluster.cut.clear();
+        cluster.advance(LONG);
+        let last = put_milk(&mut cluster, 1, stricter);
+        assert_eq!(cluster.values(last), ["milk"], "the write has one dot");
+    }
+}
+
+#[test]
+fn a_repetition_of_a_running_put_waits_for_its_own_quorum() {
+    let mut cluster = TestCluster::new(3);
+    cluster.unsynced = [(1, vec![]), (2, vec![]), (3, vec![])].into();
+    let calls = [Quorum::One, Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
+    for copies in 1..=3 {
+        cluster.sync(copies);
+        assert_eq!(calls.map(|call| cluster.reply(call).is_some()), [1, 2, 3].map(|w| w <= copies));
+    }
+    assert_eq!(calls.map(|call| cluster.values(call)), [["milk"]; 3]);
+}
+
+#[test]
+fn a_repetition_keeps_its_quorum_when_another_node_takes_the_put_over() {
+    let mut cluster = TestCluster::new(3);
+    cluster.hung.insert(1);
+    let [first, again] = [Quorum::Majority, Quorum::All].map(|w| put_milk(&mut cluster, 1, with_w(w)));
+    cluster.advance(LONG);
+    assert_eq!(cluster.values(first), ["milk"]);
+    assert!(matches!(cluster.reply(again), Some(Err(_))), "{:?}", cluster.reply(again));
+}
+
+#[test]
+fn a_lost_failure_is_not_replaced_by_the_success_of_a_weaker_quorum() {
+    let mut cluster = TestCluster::new(5);
+    cluster.broken.extend([3, 4, 5]);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::Forward(ForwardMessage::Reply { .. }));
+    let forwarded = put_milk(&mut cluster, 5, with_w(Quorum::All));
+    assert_eq!(cluster.delayed.len(), 1, "the coordinator has given up");
+    cluster.is_delayed = |_, _, _| false;
+    let again = put_milk(&mut cluster, 1, with_w(Quorum::Majority));
+    assert_eq!(cluster.values(again), ["milk"]);
+    cluster.advance(LONG);
+    assert!(matches!(cluster.reply(forwarded), Some(Err(_))), "{:?}", cluster.reply(forwarded));
 }
 
 #[test]

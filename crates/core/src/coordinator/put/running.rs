@@ -234,8 +234,8 @@ impl Put {
     /// Removes the selected callers, and returns a request for each of them.
     pub fn take_callers(&mut self, is_selected: impl Fn(Caller) -> bool) -> Vec<(Caller, PutRequest)> {
         let taken = self.callers.extract_if(.., |waiting| is_selected(waiting.caller));
-        let request = |expires_at| PutRequest { expires_at, ..self.request.clone() };
-        taken.map(|waiting| (waiting.caller, request(waiting.expires_at))).collect()
+        let request = |expires_at, needs| PutRequest { needs, expires_at, ..self.request.clone() };
+        taken.map(|waiting| (waiting.caller, request(waiting.expires_at, waiting.needs))).collect()
     }
 
     /// Adds a caller, or refuses it beyond [`CALLERS_MAX`], so that a client that repeats its request cannot fill the
@@ -253,6 +253,13 @@ impl Put {
     pub fn next_needs(&self) -> Option<Needs> {
         let next = self.callers.first()?.needs;
         self.callers.iter().all(|waiting| waiting.needs != self.request.needs).then_some(next)
+    }
+
+    /// Callers that need more than the present quorums go on waiting.
+    pub fn acknowledge(&mut self, cx: &mut Cx, answer: &Answer) {
+        for waiting in self.callers.extract_if(.., |waiting| self.request.needs.implies(waiting.needs)) {
+            answer_caller(cx, waiting.caller, Ok(answer.clone()));
+        }
     }
 
     /// Callers with other quorums go on waiting.
@@ -360,9 +367,9 @@ impl Put {
         cx.arm(self.timer_at, Timer::Put(op));
     }
 
-    pub fn respond(&mut self, cx: &mut Cx, result: &Result<Answer, ClientError>) {
+    pub fn fail(&mut self, cx: &mut Cx, error: &ClientError) {
         for waiting in self.callers.drain(..) {
-            answer_caller(cx, waiting.caller, result.clone());
+            answer_caller(cx, waiting.caller, Err(error.clone()));
         }
     }
 

@@ -63,9 +63,8 @@ pub struct QuorumOracle {
     /// The requests that have arrived at a node before it served.
     waiting: BTreeMap<(NodeId, CallId), ClientOp>,
     puts: BTreeMap<(NodeId, CallId), PendingPut>,
-    /// The time at which each put was first received, and the number of nodes that it required then. A repeated put may
-    /// join an attempt that runs since then.
-    first_received: Lookup<RequestId, (u64, usize)>,
+    /// The time at which each put was first received. A repeated put may join an attempt that runs since then.
+    first_received: Lookup<RequestId, u64>,
     /// Forwarded puts by the node that forwarded them, and its operation.
     forwards: Lookup<(NodeId, OpId), PendingPut>,
     /// The responses to each put, because nodes may forward and repeat them.
@@ -95,7 +94,7 @@ impl QuorumOracle {
                 PendingGet { at_ns, key, needs, notfound_ok, answers, digests },
             );
         } else {
-            self.first_received.get_or_insert_with(id, || (at_ns, needs.total));
+            self.first_received.get_or_insert_with(id, || at_ns);
             self.puts.insert((node, request.call), PendingPut { at_ns, request: id, key, needs });
         }
     }
@@ -166,16 +165,13 @@ impl QuorumOracle {
         answer: &Answer,
         findings: &mut Findings,
     ) -> Option<PendingPut> {
-        let PendingPut { at_ns: received_ns, request, key, mut needs } = put;
-        let (at_ns, first_total) =
-            self.first_received.get(&request).copied().unwrap_or((received_ns, needs.total));
-        if at_ns < received_ns {
-            // The properties of the bucket may have changed since the first attempt.
-            needs.total = needs.total.min(first_total);
-        }
+        let PendingPut { at_ns: received_ns, request, key, needs } = put;
+        let at_ns = self.first_received.get(&request).copied().unwrap_or(received_ns);
         let dot = answer.dot?;
         let earlier = self.responses.get_or_insert_with(request, || Vec::with_capacity(1));
-        if earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
+        // The nodes may have changed their roles since an earlier response, but they must be enough for a repetition too.
+        let is_enough = answer.by.len() >= needs.total.max(needs.homes);
+        if is_enough && earlier.iter().any(|(first, by)| (*first, by) == (dot, &answer.by)) {
             return None;
         }
         earlier.push((dot, answer.by.clone()));
@@ -242,7 +238,6 @@ impl QuorumOracle {
     }
 }
 
-/// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a `quorum`.
 /// Returns the quorum of `op`, and whether "not found" counts for it.
 fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
     match op {
@@ -258,6 +253,7 @@ fn needs_of(op: &ClientOp, props: &EffectiveProps) -> (QuorumNeeds, bool) {
     }
 }
 
+/// Returns what a request needs if the key has `n` homes. `default` applies if the request does not set a `quorum`.
 fn quorum_needs(n: u8, quorum: Quorum, default: Quorum, homes: Option<Quorum>, sloppy: bool) -> QuorumNeeds {
     let resolve = |quorum: Quorum, default| quorum.resolve(default, n).map_or(usize::MAX, usize::from);
     // If a bucket has fewer homes than the default quorum, all of its homes are enough.
