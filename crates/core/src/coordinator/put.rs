@@ -151,7 +151,7 @@ impl Puts {
     }
 
     /// Begins a put anew if callers wait for it and the ring has changed, because a quorum of former homes need not meet the
-    /// quorum of a get. So it does if all of them ask for other quorums. The function returns whether it has done so.
+    /// quorum of a get. So it does if it is the turn of other quorums. The function returns whether it has done so.
     fn follow_changes(&mut self, cx: &mut Cx, op: OpId) -> bool {
         let is_old = |put: &Put| put.ring != cx.env.cluster.ring.version() && !cx.has(Flaw::PutKeepsOldRing);
         self.running.get(&op).is_some_and(|put| is_old(put) || put.next_needs().is_some())

@@ -66,6 +66,11 @@ impl Needs {
         self.total >= other.total && remaining_homes >= homes(other) && (other.sloppy || !self.sloppy)
     }
 
+    /// Returns whether these needs ask less of the same homes.
+    pub(crate) fn is_weaker_than(self, other: Self) -> bool {
+        self.n == other.n && other.implies(self) && !self.implies(other)
+    }
+
     pub(crate) fn validate_for(&self, n: u8) -> Result<(), InvalidRequest> {
         resolve_n(Some(self.n), n)?;
         Quorum::Count(self.total).resolve(Quorum::One, self.n)?;

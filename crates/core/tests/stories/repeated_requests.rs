@@ -79,6 +79,21 @@ fn a_repetition_of_a_running_put_waits_for_its_own_quorum() {
 }
 
 #[test]
+fn a_repetition_does_not_wait_for_a_stronger_quorum() {
+    for stricter in [with_w(Quorum::All), WriteOptions { sloppy: false, ..WriteOptions::default() }] {
+        let mut cluster = TestCluster::new(5);
+        cluster.cut.extend([2, 3, 5]);
+        cluster.timeout = Some(3 * LONG);
+        let first = put_milk(&mut cluster, 1, stricter);
+        cluster.timeout = None;
+        let again = put_milk(&mut cluster, 1, WriteOptions::default());
+        cluster.advance(LONG);
+        assert_eq!(cluster.values(again), ["milk"]);
+        assert!(!matches!(cluster.reply(first), Some(Ok(_))));
+    }
+}
+
+#[test]
 fn a_repetition_keeps_its_quorum_when_another_node_takes_the_put_over() {
     let mut cluster = TestCluster::new(3);
     cluster.hung.insert(1);

@@ -249,10 +249,13 @@ impl Put {
         }
     }
 
-    /// Returns the quorums of the next caller, if no caller waits for the present ones any more.
+    /// Returns the quorums with which the put must begin anew: those of the next caller, if no caller waits for the present ones any
+    /// more. Weaker quorums go first, because the stronger ones may never be met.
     pub fn next_needs(&self) -> Option<Needs> {
-        let next = self.callers.first()?.needs;
-        self.callers.iter().all(|waiting| waiting.needs != self.request.needs).then_some(next)
+        let (present, asked) = (self.request.needs, || self.callers.iter().map(|waiting| waiting.needs));
+        let first = asked().find(|needs| *needs == present).or_else(|| asked().next())?;
+        let next = asked().fold(first, |next, needs| if needs.is_weaker_than(next) { needs } else { next });
+        (next != present).then_some(next)
     }
 
     /// Callers that need more than the present quorums go on waiting.
