@@ -335,9 +335,14 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
         print_line(&format!("  replay: {replay}"));
     }
     let (seeds, hours) = (findings.seeds(), findings.simulated_hours());
+    // Changes of data types are not counted, so a zero would mislead.
+    let writes = match campaign.acked_writes {
+        0 => String::new(),
+        count => format!(", {count} acknowledged writes"),
+    };
     print_line(&format!(
-        "ran           {seeds} of {name}: {hours:.2} simulated hours, {} events, {} acknowledged writes",
-        campaign.events, campaign.acked_writes
+        "ran           {seeds} of {name}: {hours:.2} simulated hours, {} events{writes}",
+        campaign.events
     ));
     let wall = findings.took.as_secs_f64().max(1e-9);
     let [hours, events, seeds] = [hours, campaign.events as f64, campaign.seeds as f64].map(|it| it / wall);

@@ -59,11 +59,15 @@ impl Needs {
         self.validate_for(config.n)
     }
 
+    /// Without a sloppy quorum, all nodes that reply must be homes.
+    pub(crate) fn homes_min(self) -> u8 {
+        if self.sloppy { self.homes } else { self.homes.max(self.total) }
+    }
+
     /// Returns whether all nodes that meet these needs also meet `other`. With a lower N, the last homes are fallbacks.
     pub(crate) fn implies(self, other: Self) -> bool {
-        let homes = |needs: Self| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) };
-        let remaining_homes = homes(self).saturating_sub(self.n.saturating_sub(other.n));
-        self.total >= other.total && remaining_homes >= homes(other) && (other.sloppy || !self.sloppy)
+        let remaining_homes = self.homes_min().saturating_sub(self.n.saturating_sub(other.n));
+        self.total >= other.total && remaining_homes >= other.homes_min() && (other.sloppy || !self.sloppy)
     }
 
     /// Returns whether these needs ask less of the same homes.

@@ -79,8 +79,8 @@ impl Put {
         let mut placement = cx.placement(&request.key, needs.n);
         let mut n_of_sets = cx.env.cluster.ring.n_of_read_and_joint();
         // After a cancelled raise of N, a put can need more copies than its key has homes. The next nodes of the list then
-        // complete a second set, and hand their copies over later.
-        if needs.total > cx.n() && placement.joint.is_none() {
+        // complete a second set, and hand their copies over later. They are fallbacks, so the put must not need them as homes.
+        if needs.total > cx.n() && needs.homes_min() <= cx.n() && placement.joint.is_none() {
             (placement.joint, n_of_sets) = (Some(placement.list.with_homes(needs.n)), [cx.n(), needs.n]);
         }
         let (slots, hint_home) = Slots::choose(cx.me(), &placement, needs.sloppy, |node| {
