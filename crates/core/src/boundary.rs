@@ -35,6 +35,22 @@ pub enum Input {
     Coverage(ListingRequest),
 }
 
+/// All inputs of a node. [`Input`] cannot get further variants, because programs match on it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum NodeInput {
+    Base(Input),
+    /// A get whose result decides about a write, such as that of a precondition. Fallbacks without the key never
+    /// [fill](crate::NodeConfig::fallbacks_fill_reads) its quorum.
+    GetForWrite(ClientRequest),
+}
+
+impl From<Input> for NodeInput {
+    fn from(input: Input) -> Self {
+        Self::Base(input)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Output {
     /// This ends a call that began with [`Input::Client`].

@@ -21,6 +21,7 @@ use crate::id::{CallId, NodeId, OpId};
 use crate::key::Key;
 use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
 use crate::message::{Message, ReplicaMessage};
+use crate::node_config::NodeConfig;
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
 use crate::replica::{HintTotals, Update};
@@ -38,7 +39,7 @@ const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub(crate) struct Env {
-    pub config: Config,
+    pub config: NodeConfig,
     pub boot: Boot,
     pub deadlines: Deadlines,
     pub peer_requests: PeerRequests,
@@ -81,7 +82,7 @@ pub(crate) struct Env {
 }
 
 impl Env {
-    pub fn new(config: Config, mut boot: Boot, started_at: WallTime) -> Self {
+    pub fn new(config: NodeConfig, mut boot: Boot, started_at: WallTime) -> Self {
         // Without this state, the store counts as one that has lost data, so the node fetches its data from the cluster.
         boot.cluster = boot.cluster.filter(|saved| !saved.is_only_assumed());
         let lone_writes = LoneWrites::new(boot.cluster.as_mut().and_then(Cluster::take_lone_boots));
@@ -452,7 +453,7 @@ impl Cx<'_> {
 
     /// Returns whether this node may store a hint for `home`. If not, `home` has to wait for anti-entropy.
     pub fn may_store_hint(&mut self, home: NodeId, key: &Key) -> bool {
-        let Config { hint_bytes_max, healing, .. } = &self.env.config;
+        let Config { hint_bytes_max, healing, .. } = &self.env.config.base;
         let may = healing.hints && self.env.hint_totals.has_room(home, *hint_bytes_max);
         if !may {
             self.event(Event::HintRefused { home, key: key.clone() });

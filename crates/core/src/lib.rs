@@ -13,7 +13,7 @@
 //! (config.n, config.r, config.w) = (1, Quorum::All, Quorum::All);
 //! let store = StoreId(1);
 //! let boot = Boot { store, number: 1, continuous_since: 1, owed: vec![], cluster: None, seed: [7; 32] };
-//! let mut node = Node::new(config, boot, now, &mut out);
+//! let mut node = Node::start(config.into(), boot, now, &mut out);
 //!
 //! // A client's get goes in, and a request for the disk comes out. The driver would execute it.
 //! let (key, op) = (Key::new(b"carts", b"alice"), ClientOp::Get(ReadOptions::default()));
@@ -83,6 +83,8 @@ pub mod membership;
 pub mod message;
 #[warn(missing_docs)]
 mod node;
+#[warn(missing_docs)]
+mod node_config;
 mod order;
 mod peer_requests;
 mod pending_storage;
@@ -97,7 +99,7 @@ pub mod version;
 pub use background::BackgroundStatus;
 pub use boundary::{
     AdminOp, AdminReply, AdminRequest, Answer, ClientError, ClientOp, ClientReply, ClientRequest, Condition,
-    Event, Input, InvalidRequest, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
+    Event, Input, InvalidRequest, NodeInput, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
     WriteOptions,
 };
 pub use config::{Boot, Config, ConfigError, RepairMechanisms};
@@ -107,4 +109,5 @@ pub use coordinator::quorum::Needs;
 pub use former_names::{Healing, Invalid, Unfit, coverage};
 pub use key::Key;
 pub use node::{Node, Status};
+pub use node_config::NodeConfig;
 pub use peer_requests::Purpose;

@@ -11,9 +11,9 @@ use alloc::vec::Vec;
 
 use crate::anti_entropy::Exchanges;
 use crate::background::BackgroundStatus;
-use crate::boundary::{ClientRequest, Input, Outbox};
+use crate::boundary::{ClientRequest, Input, NodeInput, Outbox};
 use crate::bucket::{Bucket, EffectiveProps};
-use crate::config::{Boot, Config};
+use crate::config::Boot;
 use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
@@ -22,6 +22,7 @@ use crate::key::Key;
 use crate::membership::{
     BootId, Cluster, ClusterDigest, FailureDetector, Gossip, IgnoredSwimMessages, LastBoot, NotReadyReason,
 };
+use crate::node_config::NodeConfig;
 use crate::replica::{HintDelivery, HintTotal, OwnershipHandoff, Reaper, RecordRebuilder, Rescue, Sweeper};
 use crate::ring::RingVersion;
 use crate::time::{Instant, Now};
@@ -29,7 +30,7 @@ use crate::time::{Instant, Now};
 /// A node of the ring, as a state machine without I/O. The documentation of the crate explains it in detail. In short,
 /// use it as follows:
 ///
-/// - Open the store, create the node with [`Node::new`], and carry out the outputs in the outbox.
+/// - Open the store, create the node with [`Node::start`], and carry out the outputs in the outbox.
 /// - Pass every client request, peer message and storage completion to [`Node::handle`].
 /// - Call [`Node::handle`] with [`Input::Timeout`] soon after [`Node::next_timeout`], but not earlier.
 ///
@@ -72,8 +73,8 @@ pub struct Status<'a> {
 }
 
 impl Node {
-    /// Creates a node that has just started. It panics if `config` does not [validate](Config::validate).
-    pub fn new(config: Config, boot: Boot, now: Now, out: &mut Outbox) -> Self {
+    /// Creates a node that has just started. It panics if `config` does not [validate](crate::Config::validate).
+    pub fn start(config: NodeConfig, boot: Boot, now: Now, out: &mut Outbox) -> Self {
         if let Err(error) = config.validate() {
             panic!("invalid configuration: {error}");
         }
@@ -105,23 +106,29 @@ impl Node {
         node
     }
 
+    /// Calls [`Node::handle_input`] with one of the inputs that every driver has.
+    #[inline]
+    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+        self.handle_input(now, NodeInput::Base(input), out);
+    }
+
     /// Handles one input that has arrived at `now`, and adds the resulting outputs to `out`. This is the only way to
     /// change a node.
-    pub fn handle(&mut self, now: Now, input: Input, out: &mut Outbox) {
+    pub fn handle_input(&mut self, now: Now, input: NodeInput, out: &mut Outbox) {
         if self.env.is_outdated {
             return;
         }
         let cx = &mut Cx { now, env: &mut self.env, out };
         match input {
-            Input::Client(request) => {
+            NodeInput::Base(Input::Client(request)) | NodeInput::GetForWrite(request) => {
                 cx.foreground_request();
                 self.machines.on_client(cx, request);
             }
-            Input::Admin(request) => self.machines.on_admin(cx, request),
-            Input::Peer { from, message } => self.machines.on_peer(cx, from, message),
-            Input::Storage(completion) => self.machines.on_storage(cx, completion),
-            Input::Timeout => self.machines.on_timeout(cx),
-            Input::Coverage(request) => self.machines.on_listing(cx, request),
+            NodeInput::Base(Input::Admin(request)) => self.machines.on_admin(cx, request),
+            NodeInput::Base(Input::Peer { from, message }) => self.machines.on_peer(cx, from, message),
+            NodeInput::Base(Input::Storage(completion)) => self.machines.on_storage(cx, completion),
+            NodeInput::Base(Input::Timeout) => self.machines.on_timeout(cx),
+            NodeInput::Base(Input::Coverage(request)) => self.machines.on_listing(cx, request),
         }
         if !cx.env.is_outdated {
             self.machines.follow_up(cx);
@@ -141,7 +148,7 @@ impl Node {
 }
 
 impl<'a> Status<'a> {
-    /// Returns the id that [`Config::node`] gave this node.
+    /// Returns the id that [`Config::node`](crate::Config::node) gave this node.
     pub fn node(&self) -> NodeId {
         self.node.env.config.node
     }

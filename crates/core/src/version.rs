@@ -6,6 +6,7 @@
 //! contained. Clocks decide only in buckets whose [`Policy`] is last-write-wins, or shows one value. Such buckets lose
 //! writes.
 
+mod attempts;
 mod context;
 mod dot;
 mod expiry;

@@ -173,7 +173,7 @@ impl Pair {
                 seed: [id as u8; 32],
             };
             let mut outbox = Outbox::new();
-            let node = Node::new(config, boot, pair.clock(), &mut outbox);
+            let node = Node::start(config.into(), boot, pair.clock(), &mut outbox);
             pair.peers.push(Peer { node, trees: pair.common.trees.clone(), differences: BTreeMap::new() });
             outboxes.push(outbox);
         }

@@ -103,7 +103,7 @@ impl Replay<'_> {
             let line = format!("{name} boot {number}: its beginning was deleted; it can only be read");
             return self.note(line);
         };
-        let new = || Node::new(birth.config.clone(), birth.boot.clone(), birth.now, &mut self.out);
+        let new = || Node::start(birth.config.clone().into(), birth.boot.clone(), birth.now, &mut self.out);
         self.node = catch_unwind(AssertUnwindSafe(new)).ok();
         if self.node.is_none() {
             self.out.drain().for_each(drop);

@@ -177,7 +177,11 @@ impl Gossip {
 
     /// Updates this node's own entry in the cluster's state: its contact, and the current boot of its store.
     fn update_own_entry(&mut self, cx: &mut Cx) {
-        let (me, contact) = (cx.me(), cx.env.config.contact.published());
+        let (me, config) = (cx.me(), &cx.env.config);
+        let contact = match config.announces_features {
+            true => config.contact.with_features().published(),
+            false => config.contact.published(),
+        };
         if cx.env.cluster.is_gone(me) {
             return;
         }

@@ -98,7 +98,7 @@ mod tests {
     fn check_after(change: impl FnOnce(&mut Env)) {
         let TestNode { env, now, .. } = TestNode::new();
         let now = Now { monotonic: now, wall: WallTime(0) };
-        let mut node = Node::new(env.config, env.boot, now, &mut Outbox::new());
+        let mut node = Node::start(env.config, env.boot, now, &mut Outbox::new());
         change(&mut node.env);
         node.check_invariants();
     }

@@ -223,7 +223,7 @@ impl TestCluster {
             seed: [node as u8; 32],
         };
         let mut outbox = Outbox::new();
-        let started = Node::new(config, boot, self.clock(), &mut outbox);
+        let started = Node::start(config.into(), boot, self.clock(), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);
     }

@@ -386,7 +386,7 @@ fn server(
         continuous_since: boot.continuous_since,
     };
     let now = clock.now();
-    let node = Node::new(settings.core.clone(), boot.clone(), now, &mut out);
+    let node = Node::start(settings.core.clone().into(), boot.clone(), now, &mut out);
     // Publish users and grants before the node answers its first client.
     security.publish(node.status().cluster(), &settings.file.data);
     let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));

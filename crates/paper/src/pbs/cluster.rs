@@ -67,7 +67,7 @@ impl Cluster {
         let no_delays = vec![Delays::default(); model.n.into()];
         for (index, node) in founders.iter().enumerate() {
             let (config, boot) = (config(*node, &founders, &ring), boot(*node));
-            cluster.nodes.push(Node::new(config, boot, cluster.now(), &mut cluster.outbox));
+            cluster.nodes.push(Node::start(config.into(), boot, cluster.now(), &mut cluster.outbox));
             cluster.carry_out(index, &no_delays);
         }
         for _ in 0..100 {

@@ -43,7 +43,7 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         let now = process.clock.read(self.agenda.now());
         let mut outbox = Outbox::new();
-        let core = Node::new(process.config.clone(), boot.clone(), now, &mut outbox);
+        let core = Node::start(process.config.clone().into(), boot.clone(), now, &mut outbox);
         if let Some(listener) = self.audience.node_listener() {
             let (config, boot, outputs) = (&process.config, &boot, outbox.outputs());
             listener(NodeEvent::Born {

@@ -1,0 +1,46 @@
+//! Lets a new rule of the protocol begin when all members have it.
+//!
+//! A member announces a feature as a field of its address. Earlier releases store and pass on an address unchanged, whereas
+//! they would lose a new field of the cluster's state.
+
+use alloc::vec::Vec;
+
+use super::{Cluster, Contact};
+
+/// A rule that nodes of earlier releases do not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Feature {
+    /// A numbered repetition of a write replaces its earlier attempts.
+    NumberedAttempts,
+    /// The driver reads contexts that are packed by store.
+    PackedContexts,
+}
+
+impl Feature {
+    const ALL: [Self; 2] = [Self::NumberedAttempts, Self::PackedContexts];
+
+    fn field(self) -> &'static str {
+        match self {
+            Self::NumberedAttempts => "attempts=numbered",
+            Self::PackedContexts => "context=packed",
+        }
+    }
+}
+
+impl Contact {
+    pub(super) fn with_features(&self) -> Self {
+        let address = Some(self.address.as_str()).filter(|address| !address.is_empty());
+        let fields: Vec<&str> = address.into_iter().chain(Feature::ALL.map(Feature::field)).collect();
+        Self { name: self.name.clone(), address: fields.join(",") }
+    }
+}
+
+impl Cluster {
+    /// Returns whether all active members have announced `feature`. The cost grows with their number.
+    pub fn has_feature(&self, feature: Feature) -> bool {
+        let mut active = self.members.iter().filter(|(_, member)| member.status.is_active()).peekable();
+        let announces = |contact: &Contact| contact.address.split(',').any(|field| field == feature.field());
+        active.peek().is_some() && active.all(|(_, member)| announces(&member.contact.value))
+    }
+}

@@ -1,0 +1,51 @@
+//! Defines all settings of a node. [`Config`] cannot get further fields, because programs write it out.
+
+use core::ops::{Deref, DerefMut};
+use core::time::Duration;
+
+use crate::config::Config;
+
+/// The settings for [`Node::start`](crate::Node::start). The fields of [`Config`] can be used like its own.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct NodeConfig {
+    /// The settings that [`Node::new`](crate::Node::new) takes too.
+    pub base: Config,
+    /// If homes cannot be reached, fallbacks without the key fill the quorum of a get that a whole home, or a node with a
+    /// copy, has answered. Otherwise, such a get fails.
+    pub fallbacks_fill_reads: bool,
+    /// The node refuses new work while its store has a queue of this length. `None`: only the number and the size of the
+    /// waiting requests are limited.
+    pub storage_wait_max: Option<Duration>,
+    /// The node announces all [features](crate::membership::Feature) to its peers. Its driver must support them.
+    pub announces_features: bool,
+}
+
+impl NodeConfig {
+    /// Returns the settings of a node whose driver was written for [`Node::new`](crate::Node::new).
+    pub fn of_former_driver(base: Config) -> Self {
+        Self { base, fallbacks_fill_reads: false, storage_wait_max: None, announces_features: false }
+    }
+}
+
+/// Gives the further settings their defaults.
+impl From<Config> for NodeConfig {
+    fn from(base: Config) -> Self {
+        let storage_wait_max = Some(base.request_timeout / 5);
+        Self { base, fallbacks_fill_reads: true, storage_wait_max, announces_features: true }
+    }
+}
+
+impl Deref for NodeConfig {
+    type Target = Config;
+
+    fn deref(&self) -> &Config {
+        &self.base
+    }
+}
+
+impl DerefMut for NodeConfig {
+    fn deref_mut(&mut self) -> &mut Config {
+        &mut self.base
+    }
+}
