@@ -494,7 +494,7 @@ pub enum Event {
     RecordMended { key: Key },
     /// The metadata that all nodes store for their drivers has changed.
     MetadataChanged,
-    /// The store hangs, and a put waits for the update with this ticket. If the store has not begun the update, the driver
+    /// A put has waited too long for the update with this ticket. If the store has not begun the update, the driver
     /// should cancel it, and complete it at once with [`StorageError::Failed`](crate::storage::StorageError). Only then can
     /// another node coordinate the put.
     StoreStalled { ticket: Ticket },

@@ -114,7 +114,7 @@ pub struct Config {
     /// The maximum number of storage requests in flight.
     pub storage_inflight_max: u32,
     /// The maximum number of finished requests that this node remembers. It does not execute a remembered request again
-    /// when the client repeats it.
+    /// when the client repeats it. It forgets a request after a minute, unless that is among the last 4,096.
     pub request_memory_max: u32,
     /// A real node uses all mechanisms. The simulator switches some of them off.
     pub healing: RepairMechanisms,
@@ -164,7 +164,7 @@ impl Config {
             past_entries_max: 256,
             requests_max: 10_000,
             storage_inflight_max: 50_000,
-            request_memory_max: 4_096,
+            request_memory_max: 250_000,
             healing: RepairMechanisms::default(),
             flaw: None,
         }

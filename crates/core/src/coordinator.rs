@@ -15,7 +15,7 @@ mod request_memory;
 
 pub(crate) use conditional::ConditionalPut;
 pub(crate) use forward::ForwardedPuts;
-pub(crate) use get::{CheckedPut, GetCaller, Gets};
+pub(crate) use get::{CheckedPut, EmptyFallbacks, GetCaller, Gets};
 pub(crate) use listings::{Listings, LocalScan};
 pub(crate) use offers::Offers;
 pub(crate) use put::{PutRequest, Puts, answer_caller};

@@ -22,6 +22,7 @@ use crate::key::Key;
 use crate::membership::{Cluster, ClusterDigest, Liveness, LoneWrites, MemberStatus, StoreMark, StoreMarks};
 use crate::message::{Message, ReplicaMessage};
 use crate::node_config::NodeConfig;
+use crate::overload::RetryBudget;
 use crate::peer_requests::{PeerRequests, Requester};
 use crate::pending_storage::{PendingStorage, Waiter, WaitingUpdate};
 use crate::replica::{HintTotals, Update};
@@ -77,6 +78,7 @@ pub(crate) struct Env {
     /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
     rng: ChaCha8Rng,
     pub background: Background,
+    pub retry_budget: RetryBudget,
     next_op: u64,
     last_mint: u64,
 }
@@ -95,13 +97,14 @@ impl Env {
         let hint_totals = HintTotals::new(&boot.owed);
         let may_lack_hints = !boot.owed.is_empty();
         let background = Background::new(&config);
+        let pending_storage = PendingStorage::new(config.storage_wait_max);
         let last_mint = first_mint(boot.seed);
         Self {
             config,
             boot,
             deadlines: Deadlines::default(),
             peer_requests: PeerRequests::default(),
-            pending_storage: PendingStorage::default(),
+            pending_storage,
             waiting_forwarders: BTreeSet::new(),
             liveness,
             hint_totals,
@@ -121,6 +124,7 @@ impl Env {
             started_at,
             rng,
             background,
+            retry_budget: RetryBudget::default(),
             next_op,
             last_mint,
         }
@@ -402,7 +406,12 @@ impl Cx<'_> {
         }
         let update = match &op {
             StorageOp::Apply { key, update } => {
+                self.env.pending_storage.updates.on_request(self.now.monotonic);
                 Some(WaitingUpdate { key: key.clone(), value_bytes: update.value_bytes() })
+            }
+            StorageOp::Read { .. } => {
+                self.env.pending_storage.reads.on_request(self.now.monotonic);
+                None
             }
             _ => None,
         };

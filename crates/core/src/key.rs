@@ -68,6 +68,11 @@ impl Key {
         Self { token, parts: Parts::new(b"", b"", b"") }
     }
 
+    /// Returns a hash that is long enough to stand for the key.
+    pub(crate) fn digest(&self) -> u128 {
+        xxhash_rust::xxh3::xxh3_128(&self.parts.bytes)
+    }
+
     pub fn token(&self) -> Token {
         self.token
     }

@@ -86,6 +86,7 @@ mod node;
 #[warn(missing_docs)]
 mod node_config;
 mod order;
+mod overload;
 mod peer_requests;
 mod pending_storage;
 #[warn(missing_docs)]

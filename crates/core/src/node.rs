@@ -14,7 +14,7 @@ use crate::background::BackgroundStatus;
 use crate::boundary::{ClientRequest, Input, NodeInput, Outbox};
 use crate::bucket::{Bucket, EffectiveProps};
 use crate::config::Boot;
-use crate::coordinator::{ForwardedPuts, Gets, Listings, Offers, Puts};
+use crate::coordinator::{EmptyFallbacks, ForwardedPuts, Gets, Listings, Offers, Puts};
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
@@ -58,7 +58,7 @@ struct Machines {
     gossip: Gossip,
     failure_detector: FailureDetector,
     /// The client requests that arrived before this node was ready, each with its time limit.
-    waiting_clients: Vec<(ClientRequest, Instant)>,
+    waiting_clients: Vec<(ClientRequest, EmptyFallbacks, Instant)>,
     listings: Listings,
     /// The timers of background work that expired before this node was ready.
     postponed: Vec<Timer>,
@@ -120,9 +120,11 @@ impl Node {
         }
         let cx = &mut Cx { now, env: &mut self.env, out };
         match input {
-            NodeInput::Base(Input::Client(request)) | NodeInput::GetForWrite(request) => {
-                cx.foreground_request();
-                self.machines.on_client(cx, request);
+            NodeInput::Base(Input::Client(request)) => {
+                self.machines.on_client(cx, request, EmptyFallbacks::MayFill)
+            }
+            NodeInput::GetForWrite(request) => {
+                self.machines.on_client(cx, request, EmptyFallbacks::NeverCount)
             }
             NodeInput::Base(Input::Admin(request)) => self.machines.on_admin(cx, request),
             NodeInput::Base(Input::Peer { from, message }) => self.machines.on_peer(cx, from, message),

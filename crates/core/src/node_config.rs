@@ -14,8 +14,8 @@ pub struct NodeConfig {
     /// If homes cannot be reached, fallbacks without the key fill the quorum of a get that a whole home, or a node with a
     /// copy, has answered. Otherwise, such a get fails.
     pub fallbacks_fill_reads: bool,
-    /// The node refuses new work while its store has a queue of this length. `None`: only the number and the size of the
-    /// waiting requests are limited.
+    /// The node refuses new requests that would wait half of this time for its store, and the copies of other nodes' writes at the
+    /// whole time. `None`: only the number and the size of the waiting requests are limited.
     pub storage_wait_max: Option<Duration>,
     /// The node announces all [features](crate::membership::Feature) to its peers. Its driver must support them.
     pub announces_features: bool,

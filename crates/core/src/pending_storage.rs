@@ -8,6 +8,7 @@ use crate::coordinator::LocalScan;
 use crate::id::{NodeId, OpId};
 use crate::invariants::SCAN_ENTRIES_MAX;
 use crate::key::Key;
+use crate::overload::StoreQueue;
 use crate::ring::Partition;
 use crate::storage::Ticket;
 use crate::time::Instant;
@@ -93,6 +94,9 @@ pub(crate) struct PendingStorage {
     updates_issued: u64,
     /// The last time at which the store applied or synced an update, or had none to work on.
     progress_at: Instant,
+    /// The reads of single keys. A store may serve them beside the updates.
+    pub reads: StoreQueue,
+    pub updates: StoreQueue,
 }
 
 /// An update that the store has not applied yet.
@@ -115,6 +119,10 @@ pub(crate) struct UnsyncedUpdate {
 }
 
 impl PendingStorage {
+    pub fn new(wait_max: Option<core::time::Duration>) -> Self {
+        Self { reads: StoreQueue::new(wait_max), updates: StoreQueue::new(wait_max), ..Self::default() }
+    }
+
     /// `update` describes the request if it is an update.
     pub fn issue(&mut self, waiter: Waiter, update: Option<WaitingUpdate>) -> Ticket {
         self.last_ticket += 1;

@@ -3,8 +3,8 @@
 //! of these reads.
 //!
 //! Any node can coordinate a get. The coordinator also reads from suspected homes, because a reply would prove that
-//! they are alive, but it reads from a fallback at the same time. The reply of a fallback counts only if it contains a
-//! copy of the key: "not found" from a node that was never a home proves nothing.
+//! they are alive, but it reads from a fallback at the same time. The reply of a fallback counts at once if it contains a
+//! copy of the key. "Not found" from a node that was never a home proves nothing, and only [fills](shortfall) a quorum.
 //!
 //! Large values are transferred only once if all nodes hold the same. The coordinator reads its own copy, or asks one home
 //! for its state, and the others for digests. A digest counts as soon as another node has sent the state with this digest.
@@ -23,10 +23,11 @@
 //! [`Config::replica_timeout`](crate::Config).
 //!
 //! A get whose quorum is not met ends when no node is left that could complete it. It still waits for a node that is
-//! slow, but not for one that is suspected and silent. While it waits, it asks again, because a message may have been lost.
+//! slow, but not for one that has long been silent. While it waits, it asks again, because a message may have been lost.
 
 mod invariants;
 mod planted_bugs;
+mod shortfall;
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -39,7 +40,7 @@ use super::digests::{ExpectedReply, states_to_request};
 use super::put::PutRequest;
 use super::quorum::{GetNeeds, Needs, NotFoundRules, Role, Tally};
 use super::read_plans::ReadPlanner;
-use crate::boundary::{Answer, ClientError, Event, QuorumKind, WriteOptions};
+use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::flaw::Flaw;
@@ -62,6 +63,8 @@ const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 pub(crate) struct Gets {
     running: BTreeMap<OpId, Get>,
     planner: ReadPlanner,
+    /// The last time at which each peer has refused a read.
+    refused_at: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Debug)]
@@ -121,11 +124,6 @@ impl ReplicaRead {
         self.reply.is_none() && !self.is_silent(cx) && !self.is_suspected(cx)
     }
 
-    /// Returns whether the get should wait for a reply without which it fails. The node may only be slow.
-    fn may_reply_late(&self, cx: &Cx) -> bool {
-        self.reply.is_none() && !(self.is_silent(cx) && self.is_suspected(cx))
-    }
-
     fn is_silent(&self, cx: &Cx) -> bool {
         cx.time().since(self.sent_at) >= cx.env.config.replica_timeout
     }
@@ -151,9 +149,16 @@ impl ReplicaRead {
     }
 }
 
+/// The weight of fallbacks that do not have the key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum EmptyFallbacks {
+    MayFill,
+    NeverCount,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) enum GetCaller {
-    Client(CallId),
+    Client(CallId, EmptyFallbacks),
     /// A conditional put, which continues if the result meets its condition, or a change of a data type, which is
     /// applied again to the result.
     Condition(Box<ConditionalPut>),
@@ -188,6 +193,20 @@ impl Gets {
         self.running.values().any(|get| get.key == *key)
     }
 
+    /// Refuses a get at once if this node is behind, and too many of the homes are refusing reads. The others would read in vain.
+    pub fn admit(&self, cx: &Cx, key: &Key, needs: Needs) -> Result<(), ClientError> {
+        if !cx.has_backlog() {
+            return Ok(());
+        }
+        let hold_time = cx.env.config.storage_wait_max.unwrap_or_default() / 8;
+        let refuses = |home: NodeId| match home == cx.me() {
+            true => !cx.admits_read(key),
+            false => self.refused_at.get(&home).is_some_and(|at| cx.time().since(*at) < hold_time),
+        };
+        let refusals = cx.read_homes(key, needs.n).iter().filter(|home| refuses(**home)).count();
+        if shortfall::are_too_many(refusals, needs) { Err(cx.too_many_values()) } else { Ok(()) }
+    }
+
     pub fn start(
         &mut self,
         cx: &mut Cx,
@@ -197,20 +216,22 @@ impl Gets {
         expires_at: Instant,
     ) {
         let op = cx.next_request(Requester::Gets);
+        cx.env.retry_budget.on_request();
         let GetNeeds { needs, not_found } = get_needs;
         let list = cx.preference_list(&key, needs.n);
         let home_counts = home_counts(cx, &key, needs.n);
         let has_other_homes = needs.n < cx.env.cluster.homes_per_get() || home_counts.is_some();
         let has_policy = cx.env.config.read_policy != ReadPolicy::AllAtOnce
-            && matches!(caller, GetCaller::Client(_))
+            && matches!(caller, GetCaller::Client(..))
             && !has_other_homes;
         let mut delayed =
             if has_policy { self.planner.plan(cx, op, list.homes(), needs) } else { Vec::new() };
         delayed.retain(|read| !read.after.is_zero());
         let is_first = |home: &NodeId| delayed.iter().all(|read| read.home != *home);
         let mut first_homes = list.homes().iter().copied().filter(is_first);
-        let reads_own_copy = first_homes.clone().any(|home| home == cx.me());
-        let source = first_homes.find(|home| !reads_own_copy && !cx.env.is_unavailable(*home));
+        let reads_own_copy = first_homes.clone().any(|home| home == cx.me()) && cx.admits_read(&key);
+        let source =
+            first_homes.find(|home| !reads_own_copy && *home != cx.me() && !cx.env.is_unavailable(*home));
         let mut get = Get {
             ring: cx.env.cluster.ring.version(),
             caller: Some(caller),
@@ -278,6 +299,11 @@ impl Gets {
             (Some(sent_at), _) => cx.foreground_access(sent_at),
             (None, _) => {}
         }
+        if result == Err(ReplicaError::Overloaded)
+            && get.reads.iter().any(|read| (read.node, read.role) == (from, Role::Home))
+        {
+            self.refused_at.insert(from, cx.time());
+        }
         if result.is_err() && cx.has(Flaw::ErrorsAreVotes) {
             get.tally.add_vote(from, Role::Home);
         }
@@ -328,8 +354,7 @@ impl Gets {
             return None;
         }
         if cx.time() >= get.expires_at {
-            let timeout = get.tally.timeout(QuorumKind::R, QuorumKind::Pr);
-            let result = if get.tally.is_met() { Ok(get.response()) } else { Err(timeout) };
+            let result = get.result_at_timeout(cx);
             let checked = get.respond(cx, result);
             self.finish(cx, op);
             return checked;
@@ -345,8 +370,11 @@ impl Gets {
         }
         get.send_delayed_reads(cx, op);
         get.ask_again(cx, op);
-        for _ in 0..timeouts {
-            get.read_from_fallback(cx, op);
+        get.fill_quorum(cx);
+        for node in timeouts {
+            if !get.tally.is_met() && (get.is_urgent(cx) || cx.may_replace(node)) {
+                get.read_from_fallback(cx, op);
+            }
         }
         get.timer_at = get.expires_at.min(cx.time() + cx.env.config.replica_timeout);
         cx.arm(get.timer_at, Timer::Get(op));
@@ -357,6 +385,7 @@ impl Gets {
     fn advance(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
         let get = self.running.get_mut(&op)?;
         get.resolve_digests(cx, op);
+        get.fill_quorum(cx);
         let mut checked = None;
         let has_quorum = get.tally.is_met() || get.is_not_found_early();
         if get.caller.is_some() && has_quorum && !get.needs_more_replies(cx, op) {
@@ -373,10 +402,7 @@ impl Gets {
             }
             return checked;
         }
-        if get.reads.iter().any(|read| read.may_reply(cx)) || get.read_from_fallback(cx, op) {
-            return None;
-        }
-        let last = get.final_result(cx)?;
+        let last = get.continue_without_quorum(cx, op)?;
         let checked = get.respond(cx, last);
         self.finish(cx, op);
         checked
@@ -406,7 +432,10 @@ impl Gets {
         }
         for read in &get.reads {
             let Some(Ok(held)) = &read.reply else { continue };
-            if (read.role == Role::Home || other_homes.contains(&read.node)) && get.is_behind(cx, held) {
+            if (read.role == Role::Home || other_homes.contains(&read.node))
+                && get.is_behind(cx, held)
+                && cx.take_extra_work()
+            {
                 get.repair(cx, read.node);
             }
         }
@@ -462,11 +491,14 @@ impl Get {
 
     fn send_read(&mut self, cx: &mut Cx, op: OpId, node: NodeId, role: Role) {
         let needs_state = node == cx.me() || self.source == Some(node);
-        let (sent_at, is_overdue, digest, reply) = (cx.time(), false, None, None);
-        self.reads.push(ReplicaRead { node, role, sent_at, is_overdue, needs_state, digest, reply });
+        let is_refused = node == cx.me() && !cx.admits_read(&self.key);
+        let (sent_at, digest, reply) = (cx.time(), None, is_refused.then_some(Err(ReplicaError::Overloaded)));
+        self.reads.push(ReplicaRead { node, role, sent_at, is_overdue: false, needs_state, digest, reply });
         let key = self.key.clone();
         if node == cx.me() {
-            cx.storage(StorageOp::Read { key }, Waiter::Get(op));
+            if !is_refused {
+                cx.storage(StorageOp::Read { key }, Waiter::Get(op));
+            }
             return;
         }
         let request = match cx.env.config.digest_reply_bytes_min {
@@ -478,21 +510,29 @@ impl Get {
         cx.send(node, Message::Replica(request));
     }
 
-    /// Asks the nodes whose reads are long overdue whether they are up. Those that are get the read again, after pauses that grow
+    /// Asks the nodes whose reads are overdue whether they are up. Those that are get the read again, after pauses that grow
     /// with the age of the get, because they may only be busy.
     fn ask_again(&mut self, cx: &mut Cx, op: OpId) {
         let (now, interval) = (cx.time(), cx.env.config.replica_timeout);
         let pause = self.asked_at.since(self.started_at).min(cx.env.config.request_timeout);
         let is_due = now.since(self.asked_at) >= pause;
         for read in &self.reads {
-            if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < 2 * interval {
+            if !read.is_pending() || read.node == cx.me() || now.since(read.sent_at) < interval {
                 continue;
             }
+            let is_long_overdue = now.since(read.sent_at) >= 2 * interval;
             let heard_at = cx.env.liveness.last_heard(read.node);
             if now.since(heard_at) > interval && !read.is_suspected(cx) {
-                cx.record_missed_reply(read.node, now);
+                if is_long_overdue {
+                    cx.record_missed_reply(read.node, now);
+                }
                 cx.send(read.node, Message::Liveness(LivenessMessage::Ping));
-            } else if is_due && heard_at > read.sent_at && !read.is_suspected(cx) {
+            } else if is_long_overdue
+                && is_due
+                && heard_at > read.sent_at
+                && !read.is_suspected(cx)
+                && (self.is_urgent(cx) || cx.take_extra_work())
+            {
                 cx.send(read.node, Message::Replica(ReplicaMessage::Read { op, key: self.key.clone() }));
                 self.asked_at = now;
             }
@@ -608,15 +648,15 @@ impl Get {
         read.reply = Some(result);
     }
 
-    /// Reports nodes that have exceeded the timeout to the failure detection, each once. It returns their number.
-    fn record_timeouts(&mut self, cx: &mut Cx, planner: &mut ReadPlanner) -> usize {
+    /// Reports nodes that have exceeded the timeout to the failure detection, each once. It returns them.
+    fn record_timeouts(&mut self, cx: &mut Cx, planner: &mut ReadPlanner) -> Vec<NodeId> {
         let me = cx.me();
         let sent_before = cx.time().0.saturating_sub(cx.env.config.replica_timeout.as_nanos() as u64);
-        let mut timeouts = 0;
+        let mut timeouts = Vec::new();
         for read in &mut self.reads {
             if read.is_pending() && !read.is_overdue && read.sent_at.0 <= sent_before && read.node != me {
                 read.is_overdue = true;
-                timeouts += 1;
+                timeouts.push(read.node);
                 planner.observe(cx, read.node, None);
                 cx.foreground_silence(read.node, read.sent_at);
                 cx.record_missed_reply(read.node, read.sent_at);
@@ -639,33 +679,6 @@ impl Get {
         basic_quorum && !notfound_ok && self.merged.is_empty() && self.homes_without_key() >= majority
     }
 
-    /// Returns the result of a get whose quorum is not met, although no node is left to ask. It returns `None` if a
-    /// node that was asked can still reply.
-    ///
-    /// If `notfound_ok` is off and no node has a copy, one "not found" from a home is enough for a "not found" response.
-    /// If some nodes have not replied, so many homes must lack the key that W nodes cannot have acknowledged a write.
-    fn final_result(&self, cx: &Cx) -> Option<Result<Answer, ClientError>> {
-        let has_key = !self.merged.is_empty() || self.reads.iter().any(|read| read.digest.is_some());
-        let have_all_replied = self.reads.iter().all(|read| read.reply.is_some());
-        let homes_needed = if have_all_replied { 1 } else { self.homes_outside_write_quorum(cx) + 1 };
-        if !self.not_found.notfound_ok && !has_key && self.homes_without_key() >= homes_needed {
-            return Some(Ok(self.response()));
-        }
-        if self.reads.iter().any(|read| read.may_reply_late(cx)) {
-            return None;
-        }
-        let (quorum, needed, got) = self.tally.missed(QuorumKind::R, QuorumKind::Pr);
-        Some(Err(ClientError::QuorumUnmet { quorum, needed, got }))
-    }
-
-    /// Returns the number of homes that need not store a write of this bucket: N - W.
-    fn homes_outside_write_quorum(&self, cx: &Cx) -> usize {
-        let n = self.tally.needs().n;
-        let options = WriteOptions { n: Some(n), ..WriteOptions::default() };
-        let w = Needs::of_write(&options, &cx.effective_props(&self.key)).map_or(1, |needs| needs.total);
-        usize::from(n.saturating_sub(w))
-    }
-
     fn response(&self) -> Answer {
         Answer::new(&self.merged, self.policy, None, self.tally.by().to_vec())
     }
@@ -674,7 +687,7 @@ impl Get {
         // The remaining replies only serve read repair.
         self.expires_at = self.expires_at.min(cx.time() + cx.env.config.request_timeout);
         match self.caller.take()? {
-            GetCaller::Client(call) => {
+            GetCaller::Client(call, _) => {
                 cx.reply(call, result);
                 None
             }

@@ -20,7 +20,7 @@ pub(crate) struct Offers {
     /// Each put has the time at which this node forgets it.
     by_ticket: BTreeMap<OpId, (Caller, PutRequest, Instant)>,
     value_bytes: u64,
-    /// The identities of the last `request_memory_max` puts that were allowed to proceed. They depend on the values, so no message
+    /// The identities of the last puts that were allowed to proceed. They depend on the values, so no message
     /// may contain them: a recording with redacted values could not be replayed.
     executed: BTreeMap<OpId, (Caller, RequestId, Needs)>,
 }
@@ -55,7 +55,7 @@ impl Offers {
     pub fn redeem(&mut self, cx: &mut Cx, caller: Caller, ticket: OpId) -> Option<PutRequest> {
         let put = self.take(cx, caller, ticket)?;
         self.executed.insert(ticket, (caller, put.write.identity(), put.needs));
-        if self.executed.len() > cx.env.config.request_memory_max as usize {
+        if self.executed.len() > super::recent_puts::PUTS_MIN.min(cx.env.config.request_memory_max as usize) {
             self.executed.pop_first();
         }
         Some(put)

@@ -25,6 +25,7 @@ pub(crate) use self::request::PutRequest;
 use self::running::{Put, WaitingCaller};
 use super::Caller;
 use super::quorum::Needs;
+use super::recent_puts::Retention;
 use super::remote_puts::RemotePuts;
 use super::request_memory::{RequestMemory, RequestStatus};
 use crate::boundary::{Answer, ClientError, Event};
@@ -104,12 +105,17 @@ impl Puts {
                 }
                 return;
             }
-            Some(RequestStatus::Done { answer: Some((answer, met)), .. }) if met.implies(put.needs) => {
-                return answer_caller(cx, caller, Ok(answer));
+            Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(put.needs) => {
+                return answer_caller(cx, caller, Ok(answer.0));
             }
             Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(dot),
             None => None,
         };
+        if cx.time() > put.expires_at {
+            // The node has stood still, and the client may have repeated the write and replaced it since.
+            return answer_caller(cx, caller, Err(put.timeout()));
+        }
+        cx.env.retry_budget.on_request();
         if put.needs.total <= 1 {
             cx.env.lone_writes.on_put(cx.env.boot.number);
         }
@@ -177,8 +183,8 @@ impl Puts {
     /// Returns what this node can still say about a forwarded put that it does not work on.
     pub fn recall(&self, op: OpId, identity: RequestId, key: &Key, needs: Needs) -> ForwardMessage {
         let dot = match self.memory.status(identity, key) {
-            Some(RequestStatus::Done { answer: Some((answer, met)), .. }) if met.implies(needs) => {
-                return ForwardMessage::Reply { op, result: Ok(answer.clone()) };
+            Some(RequestStatus::Done { answer: Some(answer), .. }) if answer.1.implies(needs) => {
+                return ForwardMessage::Reply { op, result: Ok(answer.0.clone()) };
             }
             Some(RequestStatus::Done { dot, .. } | RequestStatus::Tried(dot)) => Some(*dot),
             Some(RequestStatus::Running(running)) => self.running.get(running).and_then(|put| put.dot()),
@@ -189,7 +195,7 @@ impl Puts {
 
     /// Records the puts of other coordinators that have created `siblings`, which another node has sent.
     pub fn record_remote(&mut self, cx: &Cx, key: &Key, siblings: &Siblings) {
-        self.remote_puts.record(key, siblings, cx.env.config.request_memory_max);
+        self.remote_puts.record(key, siblings, Retention::of(cx));
     }
 
     /// Returns the dot of a put that another coordinator has executed.
@@ -378,7 +384,7 @@ impl Puts {
             cx.record_missed_reply(node, sent_at);
             if cx.has(Flaw::HintsForSuspectsOnly) && !cx.env.is_unavailable(node) {
                 put.settle_without_hints(node);
-            } else {
+            } else if is_overdue || put.is_urgent(cx) || cx.may_replace(node) {
                 put.replace_node(cx, op, node);
             }
         }
@@ -411,8 +417,7 @@ impl Puts {
             }
             if let Some(dot) = dot {
                 let answer = (answer, put.request.needs);
-                let memory_max = cx.env.config.request_memory_max;
-                self.memory.record_success(put.identity, &put.request.key, dot, answer, memory_max);
+                self.memory.record_success(put.identity, &put.request.key, dot, answer, Retention::of(cx));
             }
         }
         if put.new_state.is_none() {
@@ -438,13 +443,7 @@ impl Puts {
         let Some(put) = self.running.remove(&op) else { return };
         cx.env.peer_requests.end(op);
         cx.disarm(put.timer_at, Timer::Put(op));
-        self.memory.record_end(
-            put.identity,
-            &put.request.key,
-            op,
-            put.dot(),
-            cx.env.config.request_memory_max,
-        );
+        self.memory.record_end(put.identity, &put.request.key, op, put.dot(), Retention::of(cx));
     }
 
     pub fn contains(&self, op: OpId) -> bool {

@@ -4,18 +4,46 @@
 //! caches, so the index is kept small: it has eight bytes for each put, and the puts themselves never move.
 
 use alloc::collections::{BTreeSet, VecDeque};
+use core::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::cx::Cx;
 use crate::id::RequestId;
 use crate::key::Key;
+
+use crate::time::Instant;
+
+/// A node remembers this many puts however old they are, unless `request_memory_max` is lower.
+pub(super) const PUTS_MIN: usize = 4_096;
+
+/// A node remembers further puts for this time, within which a client's timeout ends and its repetition arrives.
+const AGE_MAX: Duration = Duration::from_secs(60);
+
+/// The facts that decide whether a put is forgotten.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Retention {
+    pub now: Instant,
+    pub puts_max: u32,
+}
+
+impl Retention {
+    pub fn of(cx: &Cx) -> Self {
+        Self { now: cx.time(), puts_max: cx.env.config.request_memory_max }
+    }
+}
+
+/// A key can be long, so a slot has only its hash.
+type Slot<T> = Option<(RequestId, u128, T)>;
 
 /// The key is part of a put's identity, because clients choose request ids independently: the same id for another key
 /// means another put.
 #[derive(Debug)]
 pub(crate) struct RecentPuts<T> {
     /// The oldest put comes first. A put that was taken out leaves an empty slot.
-    slots: VecDeque<Option<(RequestId, Key, T)>>,
+    slots: VecDeque<Slot<T>>,
+    /// The time at which each slot was filled.
+    times: VecDeque<Instant>,
     /// The number of the first slot. Slots are numbered in order, and the numbers wrap around.
     first: u32,
     /// Each element has the [`fingerprint`] of a put in its high half, and the number of its slot in the low half.
@@ -24,7 +52,7 @@ pub(crate) struct RecentPuts<T> {
 
 impl<T> Default for RecentPuts<T> {
     fn default() -> Self {
-        Self { slots: VecDeque::new(), first: 0, index: BTreeSet::new() }
+        Self { slots: VecDeque::new(), times: VecDeque::new(), first: 0, index: BTreeSet::new() }
     }
 }
 
@@ -48,9 +76,16 @@ impl<T> RecentPuts<T> {
     }
 
     /// The put must not be in the queue yet.
-    pub fn push(&mut self, request: RequestId, key: Key, value: T) {
-        self.index.insert(self.index_entry(request, &key, self.slots.len()));
+    pub fn push(&mut self, now: Instant, request: RequestId, key: &Key, value: T) {
+        let key = key.digest();
+        self.index.insert(self.index_entry(request, key, self.slots.len()));
         self.slots.push_back(Some((request, key, value)));
+        self.times.push_back(now);
+    }
+
+    /// Returns whether the oldest slot must go.
+    pub fn exceeds(&self, Retention { now, puts_max }: Retention) -> bool {
+        self.len() > puts_max as usize || (self.len() > PUTS_MIN && now.since(self.times[0]) >= AGE_MAX)
     }
 
     /// Leaves the slot of the put empty.
@@ -62,25 +97,27 @@ impl<T> RecentPuts<T> {
     pub fn pop(&mut self) -> Option<T> {
         let value = self.take_at(0);
         self.slots.pop_front();
+        self.times.pop_front();
         self.first = self.first.wrapping_add(1);
         value
     }
 
     fn take_at(&mut self, position: usize) -> Option<T> {
         let (request, key, value) = self.slots.get_mut(position)?.take()?;
-        self.index.remove(&self.index_entry(request, &key, position));
+        self.index.remove(&self.index_entry(request, key, position));
         Some(value)
     }
 
     fn position(&self, request: RequestId, key: &Key) -> Option<usize> {
+        let key = key.digest();
         let wanted = fingerprint(request, key);
         let candidates = self.index.range(wanted..).take_while(|entry| *entry >> 32 == wanted >> 32);
         candidates.map(|entry| (*entry as u32).wrapping_sub(self.first) as usize).find(
-            |position| matches!(&self.slots[*position], Some((id, of, _)) if *id == request && of == key),
+            |position| matches!(&self.slots[*position], Some((id, of, _)) if *id == request && *of == key),
         )
     }
 
-    fn index_entry(&self, request: RequestId, key: &Key, position: usize) -> u64 {
+    fn index_entry(&self, request: RequestId, key: u128, position: usize) -> u64 {
         fingerprint(request, key) | u64::from(self.first.wrapping_add(position as u32))
     }
 
@@ -94,8 +131,8 @@ impl<T> RecentPuts<T> {
 }
 
 /// Returns a hash of a put in the high 32 bits. Different puts can have the same fingerprint.
-fn fingerprint(request: RequestId, key: &Key) -> u64 {
-    xxh3_64_with_seed(&request.0.to_le_bytes(), key.token().0) << 32
+fn fingerprint(request: RequestId, key: u128) -> u64 {
+    xxh3_64_with_seed(&request.0.to_le_bytes(), key as u64) << 32
 }
 
 #[cfg(test)]
@@ -109,21 +146,21 @@ mod tests {
     fn behaves_like_a_list_of_slots_even_when_the_numbers_wrap_around() {
         fn holds(steps: Vec<(u8, u8, bool)>) -> bool {
             let mut queue = RecentPuts { first: u32::MAX - 3, ..RecentPuts::default() };
-            let mut model: VecDeque<Option<(RequestId, Key, usize)>> = VecDeque::new();
+            let mut model: VecDeque<Slot<usize>> = VecDeque::new();
             steps.into_iter().enumerate().all(|(step, (action, id, is_alice))| {
                 let request = RequestId(u128::from(id % 8));
                 let key = Key::new(b"carts", if is_alice { b"alice" } else { b"bob" });
                 let mut slots = model.iter_mut();
-                let slot =
-                    slots.find(|slot| slot.as_ref().is_some_and(|it| (it.0, &it.1) == (request, &key)));
+                let slot = slots
+                    .find(|slot| slot.as_ref().is_some_and(|it| (it.0, it.1) == (request, key.digest())));
                 let is_equal = match (action % 4, slot) {
                     (0, _) => queue.pop() == model.pop_front().flatten().map(|it| it.2),
                     (1, slot) => queue.take(request, &key) == slot.and_then(Option::take).map(|it| it.2),
                     (_, Some(slot)) => queue.get(request, &key) == slot.as_ref().map(|it| &it.2),
                     (_, None) => {
                         let is_absent = queue.get(request, &key).is_none();
-                        queue.push(request, key.clone(), step);
-                        model.push_back(Some((request, key, step)));
+                        queue.push(Instant(0), request, &key, step);
+                        model.push_back(Some((request, key.digest(), step)));
                         is_absent
                     }
                 };
@@ -134,16 +171,32 @@ mod tests {
     }
 
     #[test]
+    fn a_busy_node_forgets_by_age_and_a_quiet_one_by_count() {
+        let (mut queue, key) = (RecentPuts::default(), Key::new(b"carts", b"alice"));
+        (0..10_000).for_each(|request| queue.push(Instant(0), RequestId(request), &key, ()));
+        let mut left_after = |seconds, puts_max| {
+            while queue.exceeds(Retention { now: Instant(0) + Duration::from_secs(seconds), puts_max }) {
+                queue.pop();
+            }
+            queue.len()
+        };
+        assert_eq!(
+            [left_after(59, 20_000), left_after(59, 9_000), left_after(60, 9_000)],
+            [10_000, 9_000, PUTS_MIN]
+        );
+    }
+
+    #[test]
     fn puts_with_the_same_fingerprint_stay_apart() {
         let key = Key::new(b"carts", b"alice");
         let mut seen = BTreeMap::new();
         let mut requests = (0..).map(RequestId);
-        let collision = requests.find_map(|id| Some((seen.insert(fingerprint(id, &key), id)?, id)));
+        let collision = requests.find_map(|id| Some((seen.insert(fingerprint(id, key.digest()), id)?, id)));
         let (first, second) = collision.expect("fingerprints have only 32 bits");
         let mut queue = RecentPuts::default();
-        queue.push(first, key.clone(), 1);
+        queue.push(Instant(0), first, &key, 1);
         assert_eq!(queue.get(second, &key), None);
-        queue.push(second, key.clone(), 2);
+        queue.push(Instant(0), second, &key, 2);
         assert_eq!((queue.take(second, &key), queue.get(first, &key)), (Some(2), Some(&1)));
     }
 }

@@ -4,7 +4,7 @@
 //! deleted. If this node knows the dot of that version, it does not issue a second one. Otherwise readers would see the
 //! same write again.
 
-use super::recent_puts::RecentPuts;
+use super::recent_puts::{RecentPuts, Retention};
 use crate::id::RequestId;
 use crate::key::Key;
 use crate::replica::identity;
@@ -14,17 +14,16 @@ use crate::version::{Dot, Siblings};
 pub(crate) struct RemotePuts(RecentPuts<Dot>);
 
 impl RemotePuts {
-    /// Records the requests that created the `siblings` of `key`, which another node has sent. At most `memory_max`
-    /// requests are remembered.
-    pub fn record(&mut self, key: &Key, siblings: &Siblings, memory_max: u32) {
+    /// Records the requests that created the `siblings` of `key`, which another node has sent.
+    pub fn record(&mut self, key: &Key, siblings: &Siblings, retention: Retention) {
         for version in siblings.versions().iter().filter(|version| !version.has_expired()) {
             let identity = identity(version.request, Some(&version.value));
             match self.0.get_mut(identity, key) {
                 Some(dot) => *dot = version.dot,
-                None => self.0.push(identity, key.clone(), version.dot),
+                None => self.0.push(retention.now, identity, key, version.dot),
             }
         }
-        while self.0.len() > memory_max as usize {
+        while self.0.exceeds(retention) {
             self.0.pop();
         }
     }
@@ -42,7 +41,7 @@ impl RemotePuts {
 mod tests {
     use super::*;
     use crate::id::{NodeId, StoreId};
-    use crate::time::WallTime;
+    use crate::time::{Instant, WallTime};
     use crate::version::{Actor, Expiry, Value, Version, VersionVector};
     use alloc::vec;
 
@@ -64,7 +63,7 @@ mod tests {
     fn remembers_the_latest_requests_with_their_keys() {
         let (mut remote_puts, key) = (RemotePuts::default(), Key::new(b"carts", b"alice"));
         for request in [1, 2, 2, 3] {
-            remote_puts.record(&key, &siblings(request), 2);
+            remote_puts.record(&key, &siblings(request), Retention { now: Instant(0), puts_max: 2 });
         }
         let delete = |request| identity(RequestId(request), Some(&Value::Tombstone));
         let counter = |request, key: &Key| remote_puts.dot(delete(request), key).map(|dot| dot.counter);

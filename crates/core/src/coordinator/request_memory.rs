@@ -1,9 +1,10 @@
 //! Remembers puts by their request id, so that this node does not execute them again when they are repeated.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use super::quorum::Needs;
-use super::recent_puts::RecentPuts;
+use super::recent_puts::{PUTS_MIN, RecentPuts, Retention};
 use crate::boundary::Answer;
 use crate::id::{OpId, RequestId};
 use crate::invariants::ends;
@@ -26,10 +27,10 @@ pub(crate) enum RequestStatus {
     Tried(Dot),
     /// The put has succeeded. The response is kept with the quorums that it has met. Without it, or if a repetition
     /// needs more, the version is sent again.
-    Done { dot: Dot, answer: Option<(Answer, Needs)> },
+    Done { dot: Dot, answer: Option<Box<(Answer, Needs)>> },
 }
 
-/// Contains all running puts, and the last `request_memory_max` puts that have ended and have created a version.
+/// Contains all running puts, and the recent ones that have ended and have created a version.
 #[derive(Debug, Default)]
 pub(crate) struct RequestMemory {
     running: BTreeMap<(RequestId, Key), RequestStatus>,
@@ -55,24 +56,31 @@ impl RequestMemory {
         key: &Key,
         dot: Dot,
         (answer, met): (Answer, Needs),
-        memory_max: u32,
+        retention: Retention,
     ) {
         let is_kept = bytes_of(&answer).is_some_and(|bytes| bytes <= ANSWERS_BYTES_MAX);
-        let status = RequestStatus::Done { dot, answer: is_kept.then_some((answer, met)) };
+        let status = RequestStatus::Done { dot, answer: is_kept.then(|| Box::new((answer, met))) };
         if self.running.remove(&(request, key.clone())).is_none() {
             self.forget_ended(request, key);
         }
-        self.insert_ended(request, key, status, memory_max);
+        self.insert_ended(request, key, status, retention);
     }
 
     /// Records that the operation `op` has ended. If it did not succeed, the put may be tried again. `dot` is the dot
     /// that it has issued, if any.
-    pub fn record_end(&mut self, request: RequestId, key: &Key, op: OpId, dot: Option<Dot>, memory_max: u32) {
+    pub fn record_end(
+        &mut self,
+        request: RequestId,
+        key: &Key,
+        op: OpId,
+        dot: Option<Dot>,
+        retention: Retention,
+    ) {
         let put = (request, key.clone());
         if matches!(self.running.get(&put), Some(RequestStatus::Running(running)) if *running == op) {
             self.running.remove(&put);
             if let Some(dot) = dot {
-                self.insert_ended(request, key, RequestStatus::Tried(dot), memory_max);
+                self.insert_ended(request, key, RequestStatus::Tried(dot), retention);
             }
         }
     }
@@ -81,18 +89,20 @@ impl RequestMemory {
         self.answers_bytes -= self.ended.take(request, key).map_or(0, |status| status.answer_bytes());
     }
 
-    fn insert_ended(&mut self, request: RequestId, key: &Key, status: RequestStatus, memory_max: u32) {
+    fn insert_ended(&mut self, request: RequestId, key: &Key, status: RequestStatus, retention: Retention) {
         self.answers_bytes += status.answer_bytes();
-        self.ended.push(request, key.clone(), status);
-        while self.ended.len() > memory_max as usize {
+        self.ended.push(retention.now, request, key, status);
+        while self.ended.exceeds(retention) {
             self.answers_bytes -= self.ended.pop().map_or(0, |status| status.answer_bytes());
             self.without_answer = self.without_answer.saturating_sub(1);
         }
-        while self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len() {
+        while self.without_answer + PUTS_MIN < self.ended.len()
+            || (self.answers_bytes > ANSWERS_BYTES_MAX && self.without_answer < self.ended.len())
+        {
             if let Some(RequestStatus::Done { answer, .. }) = self.ended.at_mut(self.without_answer)
-                && let Some((answer, _)) = answer.take()
+                && let Some(answer) = answer.take()
             {
-                self.answers_bytes -= bytes_of(&answer).unwrap_or(0);
+                self.answers_bytes -= bytes_of(&answer.0).unwrap_or(0);
             }
             self.without_answer += 1;
         }
@@ -115,7 +125,7 @@ impl RequestStatus {
         match self {
             Self::Running(_) | Self::Tried(_) => 0,
             Self::Done { answer, .. } => {
-                answer.as_ref().and_then(|(answer, _)| bytes_of(answer)).unwrap_or(0)
+                answer.as_deref().and_then(|(answer, _)| bytes_of(answer)).unwrap_or(0)
             }
         }
     }
@@ -141,13 +151,17 @@ mod tests {
     use super::*;
     use crate::datatype::{DataType, Kind};
     use crate::id::{NodeId, StoreId};
-    use crate::time::WallTime;
+    use crate::time::{Instant, WallTime};
     use crate::version::{Actor, Expiry, Policy, Siblings, VersionVector};
     use alloc::sync::Arc;
     use alloc::vec;
 
     const DOT: Dot =
         Dot { actor: Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 }, counter: 1 };
+
+    fn up_to(puts_max: u32) -> Retention {
+        Retention { now: Instant(0), puts_max }
+    }
 
     fn key() -> Key {
         Key::new(b"carts", b"alice")
@@ -159,7 +173,7 @@ mod tests {
 
     fn add_tried(memory: &mut RequestMemory, request: u128, op: u64, memory_max: u32) {
         memory.record_start(RequestId(request), &key(), OpId(op));
-        memory.record_end(RequestId(request), &key(), OpId(op), Some(DOT), memory_max);
+        memory.record_end(RequestId(request), &key(), OpId(op), Some(DOT), up_to(memory_max));
     }
 
     fn add_successful(memory: &mut RequestMemory, request: u128, value: Value, memory_max: u32) {
@@ -170,7 +184,7 @@ mod tests {
         let answer = Answer::new(&siblings, Policy::KeepSiblings, Some(DOT), vec![NodeId(1)]);
         memory.record_start(RequestId(request), &key(), OpId(1));
         let met = Needs { n: 3, total: 1, homes: 0, sloppy: true };
-        memory.record_success(RequestId(request), &key(), DOT, (answer, met), memory_max);
+        memory.record_success(RequestId(request), &key(), DOT, (answer, met), up_to(memory_max));
     }
 
     #[test]
@@ -184,7 +198,7 @@ mod tests {
         memory.record_start(RequestId(2), &key(), OpId(2));
         add_tried(&mut memory, 4, 3, 2);
         assert!(matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))));
-        memory.record_end(RequestId(2), &key(), OpId(1), Some(DOT), 2);
+        memory.record_end(RequestId(2), &key(), OpId(1), Some(DOT), up_to(2));
         assert!(
             matches!(status(&memory, 2), Some(RequestStatus::Running(OpId(2)))),
             "the end of another attempt leaves this one running"
@@ -195,7 +209,7 @@ mod tests {
     fn forgets_a_put_that_created_nothing() {
         let mut memory = RequestMemory::default();
         memory.record_start(RequestId(1), &key(), OpId(1));
-        memory.record_end(RequestId(1), &key(), OpId(1), None, 2);
+        memory.record_end(RequestId(1), &key(), OpId(1), None, up_to(2));
         assert!(status(&memory, 1).is_none());
     }
 

@@ -9,7 +9,9 @@ use crate::boundary::{
     AdminOp, AdminRequest, Answer, ClientError, ClientOp, ClientRequest, InvalidRequest, ReadOptions,
 };
 use crate::coordinator::quorum::{GetNeeds, Needs};
-use crate::coordinator::{Caller, CheckedPut, ConditionalPut, GetCaller, PutRequest, answer_caller};
+use crate::coordinator::{
+    Caller, CheckedPut, ConditionalPut, EmptyFallbacks, GetCaller, PutRequest, answer_caller,
+};
 use crate::cx::Cx;
 use crate::datatype::Mutation;
 use crate::deadlines::Timer;
@@ -18,11 +20,12 @@ use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::listing::ListingError;
 use crate::membership::{
-    self, Cluster, Plan, PlanError, StartupState, WorkInProgress, are_equal_for_drivers,
+    self, Cluster, Feature, Plan, PlanError, StartupState, WorkInProgress, are_equal_for_drivers,
 };
 use crate::message::{
     AntiEntropyMessage, LivenessMessage, Message, ReapMessage, ReplicaError, ReplicaMessage,
 };
+use crate::overload::Work;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{Reaper, ReplicaServer, Sweeper, Write, WriteContent};
@@ -92,26 +95,27 @@ impl Machines {
         self.gets.running() + self.puts.running() + self.forwards.running() + waiting
     }
 
-    pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest) {
+    pub(super) fn on_client(&mut self, cx: &mut Cx, request: ClientRequest, votes: EmptyFallbacks) {
+        cx.foreground_request();
         let expires_at = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout));
         let call = request.call;
         if let Err(error) = self.admit(cx) {
             return cx.reply(call, Err(error));
         }
         if self.gossip.serves(cx.env) {
-            return self.serve(cx, request, expires_at);
+            return self.serve(cx, request, votes, expires_at);
         }
         let may_serve_soon = cx.env.cluster.is_active(cx.me());
         if self.gossip.startup_state() == StartupState::Waiting && may_serve_soon {
-            self.waiting_clients.push((request, expires_at));
+            self.waiting_clients.push((request, votes, expires_at));
         } else {
             cx.reply(call, Err(ClientError::NotAMember));
         }
     }
 
-    fn serve(&mut self, cx: &mut Cx, request: ClientRequest, expires_at: Instant) {
+    fn serve(&mut self, cx: &mut Cx, request: ClientRequest, votes: EmptyFallbacks, expires_at: Instant) {
         let call = request.call;
-        if let Err(error) = self.begin(cx, request, expires_at) {
+        if let Err(error) = self.begin(cx, request, votes, expires_at) {
             cx.reply(call, Err(error));
         }
     }
@@ -127,7 +131,13 @@ impl Machines {
         }
     }
 
-    fn begin(&mut self, cx: &mut Cx, request: ClientRequest, expires_at: Instant) -> Result<(), ClientError> {
+    fn begin(
+        &mut self,
+        cx: &mut Cx,
+        request: ClientRequest,
+        votes: EmptyFallbacks,
+        expires_at: Instant,
+    ) -> Result<(), ClientError> {
         let ClientRequest { call, request, key, op, .. } = request;
         if !cx.env.cluster.has_type(key.bucket_type()) {
             return Err(ClientError::NoType);
@@ -136,10 +146,18 @@ impl Machines {
         let (write, options) = match op {
             ClientOp::Get(options) => {
                 let needs = GetNeeds::of(&options, &cx.props_of_get(&key))?;
-                self.gets.start(cx, GetCaller::Client(call), key, needs, expires_at);
+                self.gets.admit(cx, &key, needs.needs)?;
+                self.gets.start(cx, GetCaller::Client(call, votes), key, needs, expires_at);
                 return Ok(());
             }
-            ClientOp::Put { context, value, options } => {
+            ClientOp::Put { mut context, value, options } => {
+                // The pasts of data types are never pruned, so attempt entries would pile up there.
+                if context.0.attempt_of(request) > 0
+                    && (props.datatype.is_some() || !cx.env.cluster.has_feature(Feature::NumberedAttempts))
+                {
+                    context = context.without_attempt(request);
+                }
+
                 let written_at = context.write_time(cx.now.wall);
                 let ttl =
                     if matches!(value, Value::Tombstone) { 0 } else { options.ttl.unwrap_or(props.ttl) };
@@ -198,10 +216,11 @@ impl Machines {
         self.coordinate_returned_put(cx, returned_put);
     }
 
-    /// Returns whether this node has memory for the put, and a store that works. If it already coordinates the put, it needs
+    /// Returns whether this node has memory for the put, and a store that keeps up. If it already coordinates the put, it needs
     /// neither.
     pub(super) fn may_coordinate(&self, cx: &Cx, put: &PutRequest) -> bool {
-        (cx.storage_has_room_for_values() && !cx.storage_is_stalled()) || self.puts.knows(put)
+        let keeps_up = !cx.storage_is_stalled() && cx.admits_update(&put.key, Work::New);
+        (cx.storage_has_room_for_values() && keeps_up) || self.puts.knows(put)
     }
 
     /// Reads the key of a change that the local data type has refused, and then applies the change again.
@@ -217,6 +236,7 @@ impl Machines {
         let options = ReadOptions { n: Some(put.put.needs.n), ..ReadOptions::default() };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&put.put.key))?;
         let (key, expires_at) = (put.put.key.clone(), put.put.expires_at);
+        self.gets.admit(cx, &key, needs.needs)?;
         self.gets.start(cx, GetCaller::Condition(Box::new(put)), key, needs, expires_at);
         Ok(())
     }
@@ -256,7 +276,7 @@ impl Machines {
         returned_put: Option<(Caller, PutRequest)>,
     ) {
         let Some((caller, put)) = returned_put else { return };
-        if cx.storage_is_far_behind() && !self.puts.knows(&put) {
+        if (cx.storage_is_far_behind() || !cx.admits_update(&put.key, Work::New)) && !self.puts.knows(&put) {
             let error = put.unless_in_doubt(cx.too_many_values());
             return answer_caller(cx, caller, Err(error));
         }
@@ -270,7 +290,7 @@ impl Machines {
         if !self.waiting_clients.is_empty()
             && !are_equal_for_drivers(&cx.env.cluster.metadata, &known.metadata)
         {
-            for (request, _) in self.waiting_clients.drain(..) {
+            for (request, ..) in self.waiting_clients.drain(..) {
                 cx.reply(request.call, Err(ClientError::NotAMember));
             }
         }
@@ -279,12 +299,12 @@ impl Machines {
     /// Serves the waiting client requests if this node is ready now. Those whose time is up fail with a timeout.
     fn serve_waiting_clients(&mut self, cx: &mut Cx) {
         let now = cx.time();
-        for (request, _) in self.waiting_clients.extract_if(.., |(_, expires_at)| *expires_at <= now) {
+        for (request, ..) in self.waiting_clients.extract_if(.., |(.., expires_at)| *expires_at <= now) {
             cx.reply(request.call, Err(ClientError::Timeout { needed: 1, got: 0 }));
         }
         if self.gossip.serves(cx.env) {
-            for (request, expires_at) in core::mem::take(&mut self.waiting_clients) {
-                self.serve(cx, request, expires_at);
+            for (request, votes, expires_at) in core::mem::take(&mut self.waiting_clients) {
+                self.serve(cx, request, votes, expires_at);
             }
         }
     }
@@ -355,6 +375,11 @@ impl Machines {
         // Exchanges send `Read`, and handoff sends `Confirm`. A write of a client looks like that of a hint or a repair.
         if matches!(message, ReplicaMessage::ReadDigest { .. } | ReplicaMessage::Write { .. }) {
             cx.foreground_request();
+        }
+        if let ReplicaMessage::ReadReply { result: Err(ReplicaError::Overloaded), .. }
+        | ReplicaMessage::WriteReply { result: Err(ReplicaError::Overloaded), .. } = message
+        {
+            cx.env.retry_budget.on_refusal(cx.now.monotonic, cx.env.config.storage_wait_max);
         }
         let is_ready = self.gossip.is_ready();
         match message {

@@ -22,7 +22,10 @@ impl Machines {
             cx.env.pending_storage.record_progress(cx.now.monotonic);
         }
         match completion {
-            StorageCompletion::Applied { ticket, result } => self.on_applied(cx, ticket, result),
+            StorageCompletion::Applied { ticket, result } => {
+                cx.env.pending_storage.updates.on_completion(cx.now.monotonic, &result);
+                self.on_applied(cx, ticket, result);
+            }
             StorageCompletion::Synced { through } => {
                 while let Some(update) = cx.env.pending_storage.next_synced(through) {
                     self.on_durable(cx, update);
@@ -37,6 +40,9 @@ impl Machines {
             }
             StorageCompletion::SyncFailed => self.on_sync_failed(cx),
             request => {
+                if let StorageCompletion::Read { result, .. } = &request {
+                    cx.env.pending_storage.reads.on_completion(cx.now.monotonic, result);
+                }
                 let waiter = request.ticket().and_then(|ticket| cx.env.pending_storage.complete(ticket));
                 self.on_completed(cx, waiter, request);
             }

@@ -58,6 +58,7 @@ impl Write {
     }
 
     /// Returns the dot of this write if it was coordinated before: `state` contains its version, or knows the dot `made`.
+    /// If a numbered attempt of it was replaced, the dot of the replacement stands for it.
     pub(crate) fn dot_in(&self, state: &Siblings, made: Option<Dot>) -> Option<Dot> {
         let is_own = |version: &&Version| {
             version.request == self.request
@@ -68,7 +69,11 @@ impl Write {
                 }
         };
         let is_known = |made: &Dot| state.counter(made.actor) >= made.counter;
-        state.versions().iter().find(is_own).map(|version| version.dot).or(made.filter(is_known))
+        let is_heir = |version: &&Version| {
+            matches!(self.value, WriteContent::Value(_)) && version.past.attempt_of(self.request) > 0
+        };
+        let own = state.versions().iter().find(is_own).map(|version| version.dot);
+        own.or(made.filter(is_known)).or_else(|| Some(state.versions().iter().find(is_heir)?.dot))
     }
 }
 

@@ -5,6 +5,7 @@ use crate::flaw::{Flaw, UNFENCED};
 use crate::id::{NodeId, OpId};
 use crate::key::Key;
 use crate::message::{Message, ReplicaError, ReplicaMessage};
+use crate::overload::Work;
 use crate::pending_storage::Waiter;
 use crate::replica::Update;
 use crate::storage::{StorageError, StorageOp};
@@ -16,7 +17,7 @@ pub(crate) struct ReplicaServer;
 
 impl ReplicaServer {
     pub fn on_read(cx: &mut Cx, from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64>) {
-        if cx.storage_has_room() {
+        if cx.storage_has_room() && cx.admits_read(&key) {
             let read = StorageOp::Read { key: key.clone() };
             cx.storage(read, Waiter::Read { from, op, key, digest_reply_bytes_min });
         } else {
@@ -87,7 +88,7 @@ impl ReplicaServer {
         siblings: Siblings,
         hint_home: Option<NodeId>,
     ) {
-        if !cx.storage_has_room_for_values() {
+        if !cx.storage_has_room_for_values() || !cx.admits_update(&key, Work::Replica) {
             return Self::write_reply(cx, from, op, Err(ReplicaError::Overloaded));
         }
         let hint_home = hint_home.filter(|&home| home != cx.me());

@@ -13,13 +13,25 @@ use core::cmp::Reverse;
 use super::dot::{Actor, Dot};
 use super::vector::VersionVector;
 
+/// A past has room for this many [attempt entries](super::attempts), however many actors it has.
+const ATTEMPT_ENTRIES_MIN: usize = 32;
+
 /// Removes the oldest entries of `past` until it has `entries_max`. The paper finds them by a clock. Here, the age of an actor is
 /// the number of later actors of the same store. Of equally old entries, those with the lowest counters go first.
 ///
 /// Two kinds of entries stay in any case. `parents` are the actors of the versions that are being replaced, which would come back
 /// at once. The newest actor of each store may have versions on their way to this node.
+///
+/// Attempt entries never displace an actor. They get half of the places that actors leave free, because they are longer.
 pub(crate) fn pruned(past: &VersionVector, parents: &[Actor], entries_max: usize) -> VersionVector {
-    pruned_by_rank(past, entries_max, |age, dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age))
+    let rank = |age, dot: &Dot| (age > 0 && !parents.contains(&dot.actor)).then_some(age);
+    let (attempts, actors) = past.entries().split_at(past.attempt_entries().len());
+    if attempts.is_empty() {
+        return pruned_by_rank(past, entries_max, rank);
+    }
+    let room = ATTEMPT_ENTRIES_MIN.max(entries_max.saturating_sub(actors.len()) / 2);
+    let actors = pruned_by_rank(&actors.iter().copied().collect(), entries_max, rank);
+    attempts[attempts.len().saturating_sub(room)..].iter().chain(actors.entries()).copied().collect()
 }
 
 /// Removes the entries with the highest `rank`, which gets the age of an entry. An entry without a rank stays.

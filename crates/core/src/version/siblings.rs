@@ -222,6 +222,13 @@ impl Siblings {
         if self.is_empty() {
             return other.clone();
         }
+        if let Some([ours, theirs]) = self.without_earlier_attempts(other) {
+            let merged = ours.merge(&theirs, policy);
+            return match policy {
+                Policy::KeepSiblings => merged,
+                _ => merged.with_pasts_of(self.0.iter().chain(other.versions())),
+            };
+        }
         if self.has_expiry() || other.has_expiry() {
             return self.with_expiries_of(other).merge_by(&other.with_expiries_of(self), policy);
         }
@@ -275,7 +282,9 @@ impl Siblings {
     /// has more in its past than its readers have seen, and that must not return.
     fn with_pasts_of<'a>(mut self, versions: impl Iterator<Item = &'a Version>) -> Self {
         for replaced in versions.filter(|version| version.past.entries().len() < LONG_PAST_ENTRIES) {
-            let Some(at) = self.0.iter().position(|heir| heir.past.contains(replaced.dot)) else { continue };
+            let is_heir =
+                |heir: &Version| heir.past.contains(replaced.dot) || heir.knows_later_attempt_of(replaced);
+            let Some(at) = self.0.iter().position(is_heir) else { continue };
             let has_survivor = self.0.iter().any(|version| replaced.past.contains(version.dot));
             if !has_survivor && !self.0[at].past.covers(&replaced.past) {
                 let mut merged = self.0.to_vec();

@@ -78,6 +78,12 @@ impl Simulator<'_> {
         if self.nodes[node].node.is_none() {
             return self.break_connection(request.call);
         }
+        // After a pause, a real node looks whether the client of a write has hung up.
+        let is_abandoned =
+            self.nodes[node].paused_until_ns == self.agenda.now() && self.calls.get(request.call).is_none();
+        if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {
+            return;
+        }
         if let Some(call) = self.calls.get_mut(request.call) {
             call.has_reached_node = true;
             if let ClientOp::Put { options, .. } | ClientOp::Update { options, .. } = &request.op

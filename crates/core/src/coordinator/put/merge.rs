@@ -10,6 +10,7 @@ use crate::coordinator::quorum::Needs;
 use crate::cx::Cx;
 use crate::id::{CallId, RequestId};
 use crate::key::Key;
+use crate::overload::Work;
 use crate::replica::Write;
 use crate::time::Instant;
 use crate::version::{Context, Expiry, Siblings, Value};
@@ -23,7 +24,7 @@ impl Puts {
         needs: Needs,
         expires_at: Instant,
     ) -> Result<(), ClientError> {
-        if !cx.storage_has_room_for_values() {
+        if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
             return Err(cx.too_many_values());
         }
         if needs.total <= 1 {

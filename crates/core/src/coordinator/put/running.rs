@@ -137,12 +137,16 @@ impl Put {
         if self.callers.is_empty() || cx.time() < due_at {
             return;
         }
+
         if self.request.needs.sloppy {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.add_fallbacks(cx.me(), list.fallbacks());
             // A leaving member comes last, because a hint keeps it in the cluster.
             let leaves = |node: &NodeId| cx.env.cluster.status(*node) == Some(MemberStatus::Leaving);
             self.slots.add_fallbacks(cx.me(), &cx.env.cluster.active().filter(leaves).collect::<Vec<_>>());
+        }
+        if !self.slots.has_replaced_home() || !(self.is_urgent(cx) || cx.take_extra_work()) {
+            return;
         }
         let writes = self.slots.writes_to_repeat(cx.me(), |node| cx.env.is_unavailable(node));
         if !writes.is_empty() {
@@ -152,6 +156,10 @@ impl Put {
         for (node, hint_home) in writes {
             self.send(cx, op, node, hint_home);
         }
+    }
+
+    pub fn is_urgent(&self, cx: &Cx) -> bool {
+        self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
 
     /// Returns whether the put must begin anew, so that a fallback can stand in for another home. Within one put it cannot,
@@ -207,20 +215,17 @@ impl Put {
         ClientError::Timeout { needed, got }
     }
 
-    /// Waits for a store that has not applied the write yet. If the store hangs and another node could coordinate the put, the
-    /// driver is asked to cancel the update. Only a planted bug returns requests.
+    /// Waits for a store that has not applied the write yet. The driver is asked to cancel the update if no caller waits any more,
+    /// or if the store hangs and another node could coordinate the put. Only a planted bug returns requests.
     pub fn wait_for_store(&mut self, cx: &mut Cx, op: OpId) -> Vec<(Caller, PutRequest)> {
         self.rearm(cx, op, cx.time() + cx.env.config.forward_timeout);
-        if self.is_stalled
-            || self.request.is_last_resort
-            || self.callers.is_empty()
-            || !cx.storage_is_stalled()
-        {
-            return Vec::new();
-        }
-        let list = cx.preference_list(&self.request.key, self.request.needs.n);
+        let is_abandoned =
+            self.callers.is_empty() && cx.time().since(self.started_at) >= cx.env.config.forward_timeout;
         let is_available = |node: &NodeId| *node != cx.me() && !cx.env.is_unavailable(*node);
-        let Some(ticket) = self.ticket.filter(|_| list.nodes().iter().any(is_available)) else {
+        let must_move = !self.request.is_last_resort
+            && cx.storage_is_stalled()
+            && cx.preference_list(&self.request.key, self.request.needs.n).nodes().iter().any(is_available);
+        let Some(ticket) = self.ticket.filter(|_| !self.is_stalled && (is_abandoned || must_move)) else {
             return Vec::new();
         };
         if cx.has(Flaw::HungDiskPassesPutOn) {

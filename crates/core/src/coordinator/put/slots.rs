@@ -108,6 +108,11 @@ impl Slots {
         self.add_fallbacks(me, nodes);
     }
 
+    /// Returns whether a slot is settled without the vote of its home.
+    pub fn has_replaced_home(&self) -> bool {
+        self.slots.iter().any(|slot| slot.is_settled && slot.voter != Some(slot.home))
+    }
+
     /// Returns the available nodes that could still add a vote, as [`Self::writes_to_send`] does. These are the homes that have
     /// not voted. For a slot without any vote, they are also the fallbacks that were asked for it, and one more.
     pub fn writes_to_repeat(

@@ -53,7 +53,7 @@ impl Record {
         if let [winner] = self.siblings.versions()
             && winner.dot == dot
             && policy != Policy::KeepSiblings
-            && winner.past.entries().len() > past_entries_max
+            && winner.past.entries().len() + winner.past.attempt_entries().len() > past_entries_max
             && !before.versions().iter().any(|version| matches!(version.value, Value::DataType(_)))
         {
             let parents: Vec<Actor> = before.versions().iter().map(|version| version.dot.actor).collect();
@@ -77,9 +77,11 @@ impl Record {
         if policy == Policy::OneValue && !self.may_be_outdated(write) {
             seen.join(&self.siblings.context().0);
         }
-        let seen = seen.with_latest(WallTime::default());
+        let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
         let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
-        if seen.entries().len() <= entries_max || self.siblings.versions().iter().any(is_data_type) {
+        if seen.entries().len() + seen.attempt_entries().len() <= entries_max
+            || self.siblings.versions().iter().any(is_data_type)
+        {
             return seen;
         }
         pruned(&seen, &self.actors(), entries_max)

@@ -183,6 +183,13 @@ impl Simulator<'_> {
         let start = self.nodes[node].starts;
         while let Some(job) = self.nodes[node].device.next_job() {
             let (took, event) = match job {
+                // A cancelled update takes no time.
+                Job::Request(request)
+                    if matches!(request.op, StorageOp::Apply { .. })
+                        && self.nodes[node].queued_updates.binary_search(&request.ticket).is_err() =>
+                {
+                    continue;
+                }
                 Job::Request(request) => {
                     let (accesses, records, bytes) = work(&self.nodes[node].disk, &request.op);
                     let mut draws = storage_draws(&mut self.agenda, node, &request.op);

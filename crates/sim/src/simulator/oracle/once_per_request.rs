@@ -6,21 +6,24 @@
 //!   record has the version already. The core can promise this only while the record remembers the request: not if a
 //!   fault removed the key, if a fallback handed its copy over, or if a causal history was pruned.
 //!
-//! A client may repeat a request at a node that does not know of the first attempt. The second dot then becomes a sibling
-//! of the first. The oracle counts such requests.
+//! A client may repeat a request at a node that does not know of the first attempt. The oracle counts such requests. If the
+//! client has numbered its attempts, no state may hold an earlier one after it has seen a later one.
 
 use std::collections::BTreeMap;
 
 use cartwheel_core::id::{NodeId, RequestId};
-use cartwheel_core::version::Dot;
+use cartwheel_core::version::{Dot, Siblings};
 
 use super::dots::IssuedDot;
 use super::{Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
-/// The number of finished requests that a coordinator remembers (`request_memory_max`, which no scenario sets).
+/// The number of finished requests that a coordinator remembers however old they are.
 const REQUESTS_REMEMBERED: u64 = 4_096;
+
+/// The number of repeated requests that a past remembers in any case.
+const ATTEMPTS_REMEMBERED: usize = 32;
 
 #[derive(Debug, Default)]
 pub struct OncePerRequestOracle {
@@ -31,6 +34,8 @@ pub struct OncePerRequestOracle {
     done_twice: BTreeMap<RequestId, bool>,
     /// The number of such requests that the oracle has forgotten.
     done_twice_earlier: u64,
+    /// The numbers of the repetitions that have got a dot.
+    numbered: Lookup<RequestId, Vec<(Dot, u64)>>,
     by_clients: Lookup<(RequestId, NodeId), ()>,
     /// The nodes that may coordinate each request, with the number of times that clients or other nodes asked them to.
     times_asked: Lookup<(RequestId, NodeId), u64>,
@@ -124,6 +129,27 @@ impl OncePerRequestOracle {
         made.push(now);
     }
 
+    pub fn on_numbered_attempt(&mut self, request: RequestId, dot: Dot, number: u64) {
+        self.numbered.get_or_insert_with(request, Vec::new).push((dot, number));
+    }
+
+    /// Returns a version of `state` and a later attempt of its request that the state has seen. A past with many attempt entries may
+    /// have forgotten the attempt.
+    pub fn find_earlier_attempt(&self, state: &Siblings) -> Option<(Dot, Dot)> {
+        let remembers = |dot: Dot| {
+            state.versions().iter().any(|it| {
+                it.dot == dot
+                    || (it.past.contains(dot) && it.past.attempt_entries().len() < ATTEMPTS_REMEMBERED)
+            })
+        };
+        state.versions().iter().filter(|_| state.versions().len() > 1).find_map(|version| {
+            let attempts = self.numbered.get(&version.request)?;
+            let own = attempts.iter().find(|(dot, _)| *dot == version.dot).map_or(0, |(_, number)| *number);
+            let (later, _) = attempts.iter().find(|(dot, number)| *number > own && remembers(*dot))?;
+            Some((version.dot, *later))
+        })
+    }
+
     /// Returns whether `request` was done twice because its client had repeated it.
     pub fn is_excused(&self, request: RequestId) -> bool {
         self.done_twice.get(&request) == Some(&true)
@@ -136,6 +162,7 @@ impl OncePerRequestOracle {
     /// `may_be_held` returns whether a disk may still hold a version of a request.
     pub fn forget(&mut self, is_old: impl Fn(RequestId) -> bool, may_be_held: impl Fn(RequestId) -> bool) {
         self.dots.retain(|request, _| !is_old(*request));
+        self.numbered.retain(|request, _| !is_old(*request) || may_be_held(*request));
         self.by_clients.retain(|(request, _), ()| !is_old(*request));
         self.times_asked.retain(|(request, _), _| !is_old(*request));
         let forgotten =

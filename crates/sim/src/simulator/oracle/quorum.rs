@@ -1,7 +1,8 @@
 //! Checks the promise `QuorumTruth`: a response names enough distinct nodes, and each has really answered.
 //!
 //! For a put, each named node durably holds the write or a later version at the moment of the response. For a get, each
-//! was asked after the get began. The result contains what these nodes returned, and nothing else.
+//! was asked after the get began. The result contains what these nodes returned, and nothing else. A fallback without the
+//! key counts only beside a home or a node with a copy.
 
 use std::collections::BTreeMap;
 
@@ -324,8 +325,13 @@ fn find_get_problem(
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
     let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
     let latest = |state: &Siblings| state.versions().iter().map(|version| version.written_at).max();
+    let has_copy = |by: &NodeId| {
+        answers.iter().any(|(node, held)| node == by && !held.is_empty())
+            || digests.iter().any(|(node, _)| node == by)
+    };
+    let has_witness = answer.by.iter().any(|by| homes.contains(by) || has_copy(by));
     let is_unsupported = |by: &&NodeId| {
-        let counts_empty = *notfound_ok && homes.contains(by);
+        let counts_empty = *notfound_ok && has_witness;
         !answers.iter().any(|(node, held)| {
             let has_digest = || digests.iter().any(|(node, digest)| node == *by && *digest == held.digest());
             (node == *by || has_digest())

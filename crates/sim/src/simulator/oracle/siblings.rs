@@ -37,8 +37,9 @@ impl SiblingOracle {
         change: &Change,
     ) {
         let version = change.siblings.versions().iter().find(|version| Some(version.dot) == change.dot);
-        let Some(past) =
-            version.map(|version| &version.past).filter(|past| past.entries().len() >= entries_max)
+        let Some(past) = version
+            .map(|version| &version.past)
+            .filter(|past| past.entries().len() - past.attempt_entries().len() >= entries_max)
         else {
             return;
         };

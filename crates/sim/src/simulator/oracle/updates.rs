@@ -8,6 +8,7 @@ use cartwheel_core::version::{Siblings, Version};
 use super::dots::IssuedDot;
 use super::handoff::{HandoffOracle, Removal};
 use super::{ClusterSnapshot, Oracle, may_return};
+use super::{Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::simulator::workload::Truth;
 
@@ -74,6 +75,8 @@ impl Oracle {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
             self.undo.on_update((snapshot, node), key, incoming_writes, &change.siblings, &mut self.findings);
+        } else {
+            self.check_attempts(snapshot, node, key, &change.siblings);
         }
         self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
         let is_done_twice = |version: &Version| {
@@ -82,6 +85,23 @@ impl Oracle {
         let states = (before, &change.siblings);
         self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
         self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
+    }
+
+    fn check_attempts(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        state: &Siblings,
+    ) {
+        if let Some((earlier, later)) = self.once_per_request.find_earlier_attempt(state) {
+            self.findings.add(Promise::OncePerRequest, || {
+                let at = seconds(snapshot.at_ns);
+                format!(
+                    "{node} holds {earlier} of {key} at {at}, although it has seen its repetition {later}"
+                )
+            });
+        }
     }
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
@@ -126,6 +146,9 @@ impl Oracle {
             .map(|version| version.dot);
         let issued = IssuedDot { at_ns: snapshot.at_ns, node, key, dot, request };
         self.dots.on_dot_issued(issued, &mut self.findings);
+        if let number @ 1.. = write.context.0.attempt_of(write.request) {
+            self.once_per_request.on_numbered_attempt(request, dot, number);
+        }
         let id = snapshot.truth.of_request(request);
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);

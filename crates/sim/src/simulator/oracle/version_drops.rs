@@ -53,7 +53,10 @@ impl VersionDrops {
             if after.versions().iter().any(|kept| kept.dot == version.dot) {
                 continue;
             }
-            let causal = after.versions().iter().find(|kept| kept.past.contains(version.dot));
+            let causal = after
+                .versions()
+                .iter()
+                .find(|kept| kept.past.contains(version.dot) || kept.knows_later_attempt_of(version));
             let Some(kept) = causal.or(after.versions().first()) else { continue };
             let (Some(id), Some(replacement)) = (truth.of_version(version), truth.of_version(kept)) else {
                 continue;

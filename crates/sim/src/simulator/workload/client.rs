@@ -90,6 +90,9 @@ pub struct PendingRequest {
     pub route: (usize, usize),
     /// A node may have carried out a failed attempt.
     pub maybe_done: bool,
+    /// The number of such attempts, which the client sends along like the libraries. `None`: it does not number them, because it has
+    /// crashed, or because its id is not unique.
+    pub attempt_number: Option<u32>,
     pub action: Action,
     pub sloppy: bool,
     pub primary: Option<Quorum>,

@@ -360,11 +360,16 @@ impl Clients {
             node: NodeIndex::from_number(node).position(),
             route: (NodeIndex::from_number(node).position(), 0),
             maybe_done: false,
+            attempt_number: (sent_id == request).then_some(0),
             action,
             sloppy: !strict,
             primary: primary.then_some(Quorum::Majority),
             crash,
         });
+        if sent_id != request {
+            let running = self.clients.iter_mut().filter_map(|other| other.pending.as_mut());
+            running.filter(|other| other.sent_id == sent_id).for_each(|other| other.attempt_number = None);
+        }
         let crash_after = crash.map(|crash| crash.after);
         OutgoingRequest { crash_after, ..self.ask(client) }
     }
@@ -380,7 +385,7 @@ impl Clients {
         state.memory.clear();
         let Some(pending) = &mut state.pending else { return 0 };
         let Some(crash) = pending.crash.take() else { return 0 };
-        pending.maybe_done = true;
+        (pending.maybe_done, pending.attempt_number) = (true, None);
         pending.repetitions += 1;
         // The request does not last longer because its client is down.
         pending.down_ns += crash.lasts.ns();
@@ -407,7 +412,11 @@ impl Clients {
                 ..ReadOptions::default()
             }),
             Action::Writing(write) => ClientOp::Put {
-                context: write.seen.context.clone(),
+                context: write
+                    .seen
+                    .context
+                    .clone()
+                    .with_attempt(request, pending.attempt_number.unwrap_or(0)),
                 value: write.value.clone(),
                 options: WriteOptions { ttl: self.expiry.ttl_of(write.id.0), ..write_options },
             },
@@ -564,6 +573,10 @@ impl Clients {
         }
         if pending.maybe_done {
             self.truth.mark_repeated(pending.request);
+        }
+        if let Some(number) = pending.attempt_number.as_mut().filter(|_| failure.is_maybe_done()) {
+            *number += 1;
+            self.last_write_id.take_if(|id| *id == pending.sent_id);
         }
         pending.attempts += 1;
         (pending.node, pending.route) = (next_node, (first, retries + 1));

@@ -1,0 +1,111 @@
+//! Estimates how long a new request would wait for the store: the length of the queue times the recent time per request.
+//!
+//! The age of the oldest request would be a worse measure. It rises only after too much was admitted, and it refuses work during
+//! a short stall of a disk that will catch up at once.
+
+use alloc::collections::VecDeque;
+use core::time::Duration;
+
+use super::Work;
+use crate::time::Instant;
+
+#[derive(Debug, Default)]
+pub(crate) struct StoreQueue {
+    /// `None`: the queue admits everything.
+    wait_max: Option<Duration>,
+    /// The arrival time of each waiting request. The estimate assumes that they complete in this order.
+    arrivals: VecDeque<Instant>,
+    last_completion: Instant,
+    /// The store has recently needed this time for `completions` requests.
+    busy_time: Duration,
+    completions: u64,
+}
+
+impl StoreQueue {
+    /// Until it has measured more, the queue assumes that the store completes 512 requests within `wait_max`.
+    pub fn new(wait_max: Option<Duration>) -> Self {
+        Self { wait_max, busy_time: wait_max.unwrap_or_default() / 64, completions: 8, ..Self::default() }
+    }
+
+    pub fn on_request(&mut self, now: Instant) {
+        self.arrivals.push_back(now);
+    }
+
+    /// A request that has failed or was cancelled says nothing about the speed of the store.
+    pub fn on_completion<T, E>(&mut self, now: Instant, result: &Result<T, E>) {
+        let (Some(arrival), Some(wait_max), Ok(_)) = (self.arrivals.pop_front(), self.wait_max, result)
+        else {
+            return;
+        };
+        // One long step counts for less than new work may wait. So a stall is soon forgotten, and a store that takes long for each
+        // batch, whatever its size, is allowed larger batches.
+        self.busy_time += now.since(arrival.max(self.last_completion)).min(wait_max / 8 * 3);
+        (self.last_completion, self.completions) = (now, self.completions + 1);
+        if self.busy_time / 4 > wait_max {
+            (self.busy_time, self.completions) = (self.busy_time / 2, self.completions.div_ceil(2));
+        }
+    }
+
+    /// A few requests are always admitted, however slow the store is. So is a burst, which one batch may take care of.
+    #[inline]
+    pub fn admits(&self, now: Instant, work: Work) -> bool {
+        let length = self.arrivals.len();
+        let Some(wait_max) = self.wait_max.filter(|_| length > work.sixteenths() as usize) else {
+            return true;
+        };
+        let limit = wait_max / 16 * work.sixteenths();
+        now.since(self.arrivals[0]) < limit / 2
+            || self.busy_time.as_nanos() * (length as u128) < limit.as_nanos() * u128::from(self.completions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WAIT_MAX: Duration = Duration::from_secs(1);
+
+    fn at(ms: u64) -> Instant {
+        Instant(ms * 1_000_000)
+    }
+
+    /// Offers a request in each `gap_ms` for a minute to a store that completes up to `batch` requests in each `step_ms`. The
+    /// function returns the completions and the longest wait of the last 30 seconds.
+    fn offer(gap_ms: u64, (batch, step_ms): (usize, u64)) -> (u64, Duration) {
+        let (mut queue, mut served, mut longest) = (StoreQueue::new(Some(WAIT_MAX)), 0, Duration::ZERO);
+        for ms in 0..60_000 {
+            for _ in 0..if ms % step_ms == 0 { batch.min(queue.arrivals.len()) } else { 0 } {
+                if ms >= 30_000 {
+                    (served, longest) = (served + 1, longest.max(at(ms).since(queue.arrivals[0])));
+                }
+                queue.on_completion(at(ms), &Ok::<_, ()>(()));
+            }
+            if ms % gap_ms == 0 && queue.admits(at(ms), Work::New) {
+                queue.on_request(at(ms));
+            }
+        }
+        (served, longest)
+    }
+
+    cartwheel_laws::laws! {
+        fn the_store_serves_what_it_can_and_no_request_waits_long(gap_ms: u8, step_ms: u8) -> bool {
+            let (gap_ms, step_ms) = (u64::from(gap_ms % 40) + 5, u64::from(step_ms % 20) + 1);
+            let (served, longest) = offer(gap_ms, (1, step_ms));
+            served + 2 >= 30_000 / gap_ms.max(step_ms) && longest <= WAIT_MAX
+        }
+    }
+
+    #[test]
+    fn a_slow_sync_is_no_overload_if_each_batch_empties_the_queue() {
+        assert_eq!(offer(10, (usize::MAX, 1_000)).0, 3_000);
+    }
+
+    #[test]
+    fn a_stalled_store_admits_as_much_as_it_can_soon_catch_up_with() {
+        let mut queue = StoreQueue::new(Some(WAIT_MAX));
+        (0..200).for_each(|_| queue.on_request(at(0)));
+        let kinds = [Work::Extra, Work::Fallback, Work::New, Work::Replica];
+        assert_eq!(kinds.map(|work| queue.admits(at(1), work)), [true; 4]);
+        assert_eq!(kinds.map(|work| queue.admits(at(3_000), work)), [false, false, true, true]);
+    }
+}
