@@ -1,11 +1,13 @@
 //! Defines the interface between the core and its driver: [`Input`], [`Output`], and the caller's [`Outbox`].
 
+use alloc::borrow::Cow;
 use alloc::vec::Vec;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::time::Duration;
 
 use crate::bucket::{Bucket, Props};
+use crate::clocks::ClockReading;
 use crate::datatype::{Op, Refusal};
 #[doc(hidden)]
 pub use crate::former_names::{Invalid, Unfit};
@@ -43,6 +45,20 @@ pub enum NodeInput {
     /// A get whose result decides about a write, such as that of a precondition. Fallbacks without the key never
     /// [fill](crate::NodeConfig::fallbacks_fill_reads) its quorum.
     GetForWrite(ClientRequest),
+    /// A peer has told its time. This input has no outputs, but can change the next timeout.
+    Clock(ClockReading),
+}
+
+impl NodeInput {
+    /// Returns the input for an observer that knows only [`Input`]. `None`: there is nothing like it.
+    #[inline]
+    pub fn to_base(&self) -> Option<Cow<'_, Input>> {
+        match self {
+            Self::Base(input) => Some(Cow::Borrowed(input)),
+            Self::GetForWrite(request) => Some(Cow::Owned(Input::Client(request.clone()))),
+            Self::Clock(_) => None,
+        }
+    }
 }
 
 impl From<Input> for NodeInput {
@@ -329,9 +345,9 @@ impl Answer {
     }
 
     /// Returns the response at the time `now`, which has tombstones in place of the expired values.
-    pub(crate) fn expired(mut self, now: WallTime) -> Self {
-        if self.siblings.next_expiry().is_due(now) {
-            self.siblings = self.siblings.expired(now);
+    pub(crate) fn expired(mut self, now: impl FnOnce() -> WallTime) -> Self {
+        if self.siblings.next_expiry().time().is_some() {
+            self.siblings = self.siblings.expired(now());
         }
         self
     }

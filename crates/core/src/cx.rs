@@ -14,6 +14,7 @@ use rand_core::{Rng, SeedableRng};
 use crate::background::{Admission, Background, LastStep, ThrottleChange, surcharge};
 use crate::boundary::{Answer, ClientError, ClientReply, Event, Outbox, Output};
 use crate::bucket::EffectiveProps;
+use crate::clocks::{Clocks, ClusterTime};
 use crate::config::{Boot, Config};
 use crate::deadlines::{Deadlines, Timer};
 use crate::flaw::Flaw;
@@ -29,7 +30,7 @@ use crate::replica::{HintTotals, Update};
 use crate::ring::{PREFERENCE_LIST_MAX, Partition, Placement, PreferenceList};
 use crate::storage::{StorageOp, StorageRequest, Ticket};
 use crate::time::{Instant, Now, WallTime};
-use crate::version::{Actor, Policy, Siblings};
+use crate::version::{Actor, Expiry, Policy, Siblings};
 
 /// While the values that wait for the store have this many bytes, other nodes take the writes.
 pub(crate) const WAITING_VALUE_BYTES_MAX: u64 = 128 << 20;
@@ -73,6 +74,7 @@ pub(crate) struct Env {
     /// The members that have confirmed since the start that they know of this boot.
     pub confirmed_by: BTreeSet<NodeId>,
     pub lone_writes: LoneWrites,
+    pub clocks: Clocks,
     /// The wall clock at the start. Only planted bugs use it.
     started_at: WallTime,
     /// The node's only source of randomness. It gives the same numbers on every platform for the same seed.
@@ -121,6 +123,7 @@ impl Env {
             marks: StoreMarks::default(),
             confirmed_by: BTreeSet::new(),
             lone_writes,
+            clocks: Clocks::default(),
             started_at,
             rng,
             background,
@@ -390,8 +393,17 @@ impl Cx<'_> {
         self.send_write(to, op, key, siblings, None);
     }
 
+    pub fn cluster_time(&self) -> ClusterTime {
+        self.env.cluster_time(self.now)
+    }
+
+    /// Returns the expiry of a write that arrives now, and has `ttl` seconds to live.
+    pub fn expiry_after(&self, ttl: u32) -> Expiry {
+        if ttl == 0 { Expiry::NEVER } else { Expiry::after(self.cluster_time().for_writes, ttl) }
+    }
+
     pub fn reply(&mut self, call: CallId, result: Result<Answer, ClientError>) {
-        let result = result.map(|answer| answer.expired(self.now.wall));
+        let result = result.map(|answer| answer.expired(|| self.cluster_time().for_reads));
         self.out.push(Output::Reply(ClientReply { call, result }));
     }
 

@@ -34,6 +34,8 @@ pub(crate) enum Timer {
     Hedge(OpId),
     /// The sweeper looks for expired values.
     Expiry,
+    /// The client requests that wait for readings of clocks may be served.
+    Clocks,
 }
 
 const FEW_MAX: usize = 16;

@@ -68,6 +68,8 @@ pub mod bucket;
 pub mod canonical;
 mod client_view;
 #[warn(missing_docs)]
+mod clocks;
+#[warn(missing_docs)]
 mod config;
 mod coordinator;
 mod cx;
@@ -103,6 +105,7 @@ pub use boundary::{
     Event, Input, InvalidRequest, NodeInput, Outbox, Output, Quorum, QuorumKind, ReadOptions, UnmetCondition,
     WriteOptions,
 };
+pub use clocks::ClockReading;
 pub use config::{Boot, Config, ConfigError, RepairMechanisms};
 pub use coordinator::quorum::Needs;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]

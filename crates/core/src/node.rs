@@ -1,5 +1,6 @@
 //! [`Node`] owns the state machines, and passes each input to the one that handles it.
 
+mod clock_wait;
 mod dispatch;
 mod forwards;
 mod invariants;
@@ -60,6 +61,8 @@ struct Machines {
     /// The client requests that arrived before this node was ready, each with its time limit.
     waiting_clients: Vec<(ClientRequest, EmptyFallbacks, Instant)>,
     listings: Listings,
+    /// This is set while the waiting clients wait for readings of clocks.
+    clocks_timer_at: Option<Instant>,
     /// The timers of background work that expired before this node was ready.
     postponed: Vec<Timer>,
     /// The ring version that the state machines use.
@@ -97,11 +100,13 @@ impl Node {
             failure_detector: FailureDetector::new(&env.config, env.boot.number, seed),
             waiting_clients: Vec::new(),
             listings: Listings::default(),
+            clocks_timer_at: None,
             postponed: Vec::new(),
             ring: env.cluster.ring.version(),
         };
         let mut node = Self { env, machines };
         let mut cx = Cx { now, env: &mut node.env, out };
+        node.machines.watch_clocks(&mut cx);
         node.machines.start(&mut cx);
         node
     }
@@ -119,6 +124,7 @@ impl Node {
             return;
         }
         let cx = &mut Cx { now, env: &mut self.env, out };
+        self.machines.watch_clocks(cx);
         match input {
             NodeInput::Base(Input::Client(request)) => {
                 self.machines.on_client(cx, request, EmptyFallbacks::MayFill)
@@ -131,6 +137,7 @@ impl Node {
             NodeInput::Base(Input::Storage(completion)) => self.machines.on_storage(cx, completion),
             NodeInput::Base(Input::Timeout) => self.machines.on_timeout(cx),
             NodeInput::Base(Input::Coverage(request)) => self.machines.on_listing(cx, request),
+            NodeInput::Clock(reading) => return self.machines.on_clock_reading(cx, reading),
         }
         if !cx.env.is_outdated {
             self.machines.follow_up(cx);
@@ -153,6 +160,17 @@ impl<'a> Status<'a> {
     /// Returns the id that [`Config::node`](crate::Config::node) gave this node.
     pub fn node(&self) -> NodeId {
         self.node.env.config.node
+    }
+
+    /// Returns how often the wall clock has jumped since the start, or the machine has slept. When the number rises, the
+    /// node needs new [readings](crate::ClockReading) of all peers.
+    pub fn clock_jumps(&self) -> u64 {
+        self.node.env.clocks.jumps
+    }
+
+    /// Returns whether new client requests would wait for [readings](crate::ClockReading).
+    pub fn awaits_clocks(&self, now: Now) -> bool {
+        self.node.env.awaits_clocks(now)
     }
 
     /// Returns the cluster's state as this node knows it: members, ring, staged changes and properties.

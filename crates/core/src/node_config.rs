@@ -19,12 +19,21 @@ pub struct NodeConfig {
     pub storage_wait_max: Option<Duration>,
     /// The node announces all [features](crate::membership::Feature) to its peers. Its driver must support them.
     pub announces_features: bool,
+    /// The driver passes [readings](crate::ClockReading) of the peers' clocks, and values expire by the majority's clock.
+    /// Otherwise, they expire by this node's. The default is true if there is a [`Config::expiry_interval`].
+    pub compares_clocks: bool,
 }
 
 impl NodeConfig {
     /// Returns the settings of a node whose driver was written for [`Node::new`](crate::Node::new).
     pub fn of_former_driver(base: Config) -> Self {
-        Self { base, fallbacks_fill_reads: false, storage_wait_max: None, announces_features: false }
+        Self {
+            base,
+            fallbacks_fill_reads: false,
+            storage_wait_max: None,
+            announces_features: false,
+            compares_clocks: false,
+        }
     }
 }
 
@@ -32,7 +41,8 @@ impl NodeConfig {
 impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
         let storage_wait_max = Some(base.request_timeout / 5);
-        Self { base, fallbacks_fill_reads: true, storage_wait_max, announces_features: true }
+        let compares_clocks = base.expiry_interval.is_some();
+        Self { base, fallbacks_fill_reads: true, storage_wait_max, announces_features: true, compares_clocks }
     }
 }
 

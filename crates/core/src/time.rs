@@ -31,7 +31,7 @@ impl Sub for Instant {
 
 /// Microseconds since the Unix epoch, by this node's clock. Clocks differ between nodes, jump, and go back, so no
 /// safety property may depend on this time. Each version stores it for people to read. It decides between versions only
-/// under last-write-wins, and in buckets that show one value. It also decides when a value with a time to live expires.
+/// under last-write-wins, and in buckets that show one value. The clocks of the majority decide when a value expires.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WallTime(pub u64);
 

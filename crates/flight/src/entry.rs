@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes};
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::{Instant, Now, WallTime};
-use cartwheel_core::{Boot, Config, Input};
+use cartwheel_core::{Boot, NodeConfig, NodeInput};
 use cartwheel_wire::{
     DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, decode_input, encode_boot,
     encode_config, put_input, write_padded_varint,
@@ -35,7 +35,7 @@ pub struct Origin {
 /// The start of a boot: everything that the core was given, and the digest of its first outputs.
 #[derive(Clone, Debug)]
 pub struct BootStart {
-    pub config: Config,
+    pub config: NodeConfig,
     pub boot: Boot,
     pub now: Now,
     pub digest: u32,
@@ -44,7 +44,7 @@ pub struct BootStart {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedInput {
     pub now: Now,
-    pub input: Input,
+    pub input: NodeInput,
     /// The digest of the outputs that followed. `None`: the node ended before it had handled the input.
     pub digest: Option<u32>,
 }
@@ -204,7 +204,7 @@ impl Entries {
     }
 
     /// Adds an `input` that the node has received at `now`. If a peer has sent it, `encoded` can be its message.
-    pub fn add(&mut self, now: Now, input: &Input, encoded: Option<&Bytes>) {
+    pub fn add(&mut self, now: Now, input: &NodeInput, encoded: Option<&Bytes>) {
         self.last_entry = self.message.reserve_length();
         let bytes = &mut self.message.bytes;
         if self.count == 0 {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Input, Output};
+use cartwheel_core::{NodeInput, Output};
 
 use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
@@ -94,7 +94,7 @@ impl Recorder {
 
     /// Records an `input` that the node is about to handle. If a peer sent it, `bytes` are its message, so that the
     /// recorder need not encode it again.
-    pub fn record_input(&mut self, now: Now, input: &Input, bytes: Option<&Bytes>) {
+    pub fn record_input(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
         match self.values {
             Values::Whole => self.batch.add(now, input, bytes),
             Values::Hashes => self.batch.add(now, &redact_input(input), None),

@@ -13,7 +13,7 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::{Update, Write, WriteContent};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_core::{ClientOp, ClientReply, Input, Key, Output};
+use cartwheel_core::{ClientOp, ClientReply, Input, Key, NodeInput, Output};
 use xxhash_rust::xxh3::xxh3_128;
 
 /// Returns the xxh3-128 of the value, repeated up to the length of the value.
@@ -25,9 +25,11 @@ pub(crate) fn repeat_hash(hash: u128, length: usize) -> impl Iterator<Item = u8>
     hash.to_le_bytes().into_iter().cycle().take(length)
 }
 
-pub(crate) fn redact_input(input: &Input) -> Input {
+pub(crate) fn redact_input(input: &NodeInput) -> NodeInput {
     let mut input = input.clone();
-    match &mut input {
+    // The other inputs contain no values.
+    let NodeInput::Base(base) = &mut input else { return input };
+    match base {
         Input::Client(request) => match &mut request.op {
             ClientOp::Put { value, .. } => *value = redact_value(value),
             ClientOp::Update { op, .. } => *op = op.with_values(&redact_element),

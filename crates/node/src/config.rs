@@ -16,12 +16,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use cartwheel_core::Config;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Share;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::ring::{Claimant, Ring};
 use cartwheel_core::version::Policy;
+use cartwheel_core::{Config, NodeConfig};
 use cartwheel_toml::{Mistake, find_line};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -65,6 +65,7 @@ pub struct ConfigFile {
     pub w: QuorumSetting,
     pub read_policy: Option<ReadPolicySetting>,
     pub hedge_after_ms: Option<u64>,
+    pub fallbacks_fill_reads: Option<bool>,
     pub request_timeout_ms: Option<u64>,
     pub replica_timeout_ms: Option<u64>,
     pub forward_timeout_ms: Option<u64>,
@@ -88,6 +89,7 @@ pub struct ConfigFile {
     pub past_entries_max: Option<u32>,
     pub suspect_after: Option<u32>,
     pub requests_max: Option<u32>,
+    pub storage_wait_max_ms: Option<u64>,
     #[serde(default = "number::<10_000, _>")]
     pub connections_max: u32,
     #[serde(default = "number::<{ 64 << 10 }, _>")]
@@ -182,7 +184,7 @@ fn number<const DEFAULT: u32, T: From<u32>>() -> T {
 pub struct Settings {
     /// The paths in this value are relative to the working directory of the process.
     pub file: ConfigFile,
-    pub core: Config,
+    pub core: NodeConfig,
     /// Clones share these counters, so they do not start again at zero when a process starts its node again.
     pub(crate) storage_failures: Arc<AtomicU64>,
     pub(crate) damaged_files: Arc<AtomicU64>,
@@ -264,6 +266,8 @@ impl Settings {
             past_entries_max: Some(core.past_entries_max),
             suspect_after: Some(core.suspect_after),
             requests_max: Some(core.requests_max),
+            storage_wait_max_ms: ms_or_off(core.storage_wait_max),
+            fallbacks_fill_reads: Some(core.fallbacks_fill_reads),
             ..self.file.clone()
         }
     }
@@ -326,7 +330,7 @@ impl ConfigFile {
         (2 * u64::from(self.body_bytes_max)).clamp(MIN, MAX)
     }
 
-    fn core(&self, ring: Ring) -> Result<Config, String> {
+    fn core(&self, ring: Ring) -> Result<NodeConfig, String> {
         let mut core = Config::new(NodeId::from_name(&self.node), ring);
         core.founders = self.members.iter().map(Member::id).collect();
         core.shares =
@@ -353,9 +357,12 @@ impl ConfigFile {
         }
         core.expiry_interval = Some(Duration::from_secs(1));
         core.reap_after = core.reap_after.max(Some(core.request_timeout));
+        let mut core = NodeConfig::from(core);
+        core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
         for (value, setting) in [
-            (self.reap_after_ms, &mut core.reap_after),
-            (self.background_latency_target_ms, &mut core.background_latency_target),
+            (self.storage_wait_max_ms, &mut core.storage_wait_max),
+            (self.reap_after_ms, &mut core.base.reap_after),
+            (self.background_latency_target_ms, &mut core.base.background_latency_target),
         ] {
             *setting = match value {
                 None => *setting,
@@ -539,6 +546,22 @@ mod tests {
         assert_eq!(with("request_timeout_ms = 20000"), (Some(Duration::from_secs(20)), target));
         assert_eq!(with("background_latency_target_ms = 0"), (reap, None));
         assert_eq!(with(""), (reap, target));
+    }
+
+    #[test]
+    fn the_wait_for_the_disk_follows_the_request_timeout_unless_it_is_set() {
+        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        let default = with("").storage_wait_max.expect("a limit");
+        assert_eq!(with("request_timeout_ms = 10000").storage_wait_max, Some(default * 2));
+        assert_eq!(with("storage_wait_max_ms = 70").storage_wait_max, Some(Duration::from_millis(70)));
+        assert_eq!(with("storage_wait_max_ms = 0").storage_wait_max, None);
+    }
+
+    #[test]
+    fn fallbacks_fill_reads_unless_that_is_turned_off() {
+        let with = |line: &str| parse(&format!("{line}{GOOD}")).and_then(Settings::new).expect("valid").core;
+        assert!(with("").fallbacks_fill_reads);
+        assert!(!with("fallbacks_fill_reads = false").fallbacks_fill_reads);
     }
 
     fn assert_refused(cases: &[(String, &str)]) {

@@ -32,6 +32,7 @@ use self::roster::{Roster, UNKNOWN_CALLERS_MAX};
 use crate::config::Settings;
 use crate::config::endpoint::Endpoint;
 use crate::planted_bugs::PlantedBug;
+use crate::runtime::Clock;
 
 /// Another node, and the task that sends messages to it. Dropping the link aborts the task.
 struct Link {
@@ -53,11 +54,14 @@ pub(crate) struct Peers {
     links: BTreeMap<NodeId, Link>,
     pub roster: Roster,
     credentials: Arc<Credentials>,
-    /// The channel that tells the node when a peer refuses it because another process runs under its name.
+    /// The channel tells the node the time of a peer, and that a peer refuses it because another process runs under its name.
     peer_inputs: mpsc::Sender<PeerInput>,
     queue_max: usize,
     configured: BTreeMap<NodeId, Endpoint>,
     links_made: u64,
+    /// The core must use this clock, because the readings of the peers' clocks refer to it.
+    pub clock: Clock,
+    clock_jumps: u64,
     planted_bug: Option<PlantedBug>,
 }
 
@@ -77,6 +81,8 @@ impl Peers {
             queue_max: file.peer_queue_max as usize,
             configured: file.members.iter().map(|member| (member.id(), member.peer.clone())).collect(),
             links_made: 0,
+            clock: Clock::start(),
+            clock_jumps: 0,
             planted_bug: settings.planted_bug,
         };
         for member in file.members.iter().filter(|member| member.name != base_name(&file.node)) {
@@ -128,8 +134,9 @@ impl Peers {
         peer.configured = self.configured.get(&node).cloned();
         let peer = Arc::new(peer);
         let run = outgoing::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
-        let (watched, credentials) = (Arc::clone(&peer), self.credentials());
-        let task = tokio::spawn(async move { tokio::join!(run, clocks::watch(&watched, &credentials)).0 });
+        let watch =
+            clocks::watch(Arc::clone(&peer), self.credentials(), self.clock, self.peer_inputs.clone());
+        let task = tokio::spawn(async move { tokio::join!(run, watch).0 });
         self.links_made += 1;
         self.links.insert(node, Link { peer, task, order: self.links_made });
     }
@@ -170,6 +177,13 @@ impl Peers {
     pub fn retry_now(&self, node: NodeId) {
         if let Some(link) = self.links.get(&node) {
             link.peer.retry_now();
+        }
+    }
+
+    /// Asks all peers for their time if the core has counted a further jump of this node's clock.
+    pub fn on_clock_jumps(&mut self, jumps: u64) {
+        if std::mem::replace(&mut self.clock_jumps, jumps) != jumps {
+            self.iter().for_each(Peer::doubt_clock);
         }
     }
 

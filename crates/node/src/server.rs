@@ -22,7 +22,9 @@ use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Node, Outbox, Output};
+use cartwheel_core::{
+    Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Node, NodeInput, Outbox, Output,
+};
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_store::StoreHandle;
@@ -163,6 +165,7 @@ impl Server {
                 self.store.submit_all(self.storage_requests.drain(..));
             }
             self.log_when_ready();
+            self.peers.on_clock_jumps(self.node.status().clock_jumps());
             self.flight.flush_if_due(self.now.monotonic, || self.store.free_min());
             if drained_by.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
@@ -228,8 +231,9 @@ impl Server {
         match input {
             PeerInput::Caller { caller, ip } => self.peers.on_caller(&caller, ip),
             PeerInput::Message { from, message, bytes } => {
-                self.input_from(Input::Peer { from, message }, bytes.as_ref());
+                self.input_from(Input::Peer { from, message }.into(), bytes.as_ref());
             }
+            PeerInput::Clock(reading) => self.input(NodeInput::Clock(reading)),
             PeerInput::Contested { node } => self.peers.send(node, Message::Liveness(LivenessMessage::Ping)),
         }
     }
@@ -273,22 +277,24 @@ impl Server {
         self.input(Input::Client(ClientRequest { call, request, key, op, timeout }));
     }
 
-    fn input(&mut self, input: Input) {
-        self.input_from(input, None);
+    fn input(&mut self, input: impl Into<NodeInput>) {
+        self.input_from(input.into(), None);
     }
 
     /// `bytes` is the encoded message if a peer sent the input.
-    fn input_from(&mut self, input: Input, bytes: Option<&Bytes>) {
+    fn input_from(&mut self, input: NodeInput, bytes: Option<&Bytes>) {
         self.handle(input, bytes);
         while let Some(completion) = self.cached_reads.pop_front() {
-            self.handle(Input::Storage(completion), None);
+            self.handle(Input::Storage(completion).into(), None);
         }
     }
 
-    fn handle(&mut self, input: Input, bytes: Option<&Bytes>) {
+    fn handle(&mut self, input: NodeInput, bytes: Option<&Bytes>) {
         self.flight.record_input(self.now, &input, bytes);
-        self.slow.traces.on_input(&input, self.now.monotonic);
-        self.node.handle(self.now, input, &mut self.out);
+        if let Some(input) = input.to_base() {
+            self.slow.traces.on_input(&input, self.now.monotonic);
+        }
+        self.node.handle_input(self.now, input, &mut self.out);
         self.flight.record_outputs(self.out.outputs(), self.node.next_timeout());
         self.execute_outputs();
     }

@@ -41,7 +41,7 @@ pub use scenario::{Promise, Scenario, ScenarioError, latency};
 #[doc(hidden)]
 pub use simulator::application;
 pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
-pub use simulator::{NodeEvent, Observers};
+pub use simulator::{NodeEvent, NodeStep, Observers, StepCause};
 pub use simulator::{nemesis, streams, workload};
 pub use simulator::{replay, run, run_and_spell_out, run_observed, run_recorded};
 #[doc(hidden)]

@@ -39,7 +39,7 @@ use self::observers::Audience;
 use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
 pub use self::observers::snapshot::replay;
-pub use self::observers::{NodeEvent, Observers};
+pub use self::observers::{NodeEvent, NodeStep, Observers, StepCause};
 use self::operator::Operator;
 use self::oracle::{ClusterSnapshot, Oracle};
 use self::streams::Streams;

@@ -7,7 +7,7 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::replica::WriteContent;
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{Boot, Config, Input};
+use cartwheel_core::{Boot, Input, NodeConfig, NodeInput};
 use prost::Message as _;
 use prost::encoding::{fixed64, message, uint64};
 
@@ -15,7 +15,7 @@ use crate::error::DecodeError;
 use crate::proto::{self, ClientRequest, client_request, input, put, version};
 use crate::split_message::SplitMessage;
 
-pub fn encode_input(input: &Input) -> Vec<u8> {
+pub fn encode_input(input: &NodeInput) -> Vec<u8> {
     proto::Input::from(input).encode_to_vec()
 }
 
@@ -24,7 +24,8 @@ pub fn encode_input(input: &Input) -> Vec<u8> {
 ///
 /// The frequent inputs with values are written here field by field, with the numbers of `input.proto`, so that the values
 /// are not copied.
-pub fn put_input(out: &mut SplitMessage, input: &Input, message: Option<&Bytes>) {
+pub fn put_input(out: &mut SplitMessage, input: &NodeInput, message: Option<&Bytes>) {
+    let NodeInput::Base(input) = input else { return put_converted(out, input.into()) };
     match (input, message) {
         (Input::Peer { from, message }, Some(encoded)) => out.put_field(2, |out| {
             fixed64::encode(1, &from.0, &mut out.bytes);
@@ -103,16 +104,17 @@ fn values_of(message: &Message) -> impl Iterator<Item = &Bytes> {
 }
 
 /// The values of the result are slices of `bytes`.
-pub fn decode_input(bytes: Bytes) -> Result<Input, DecodeError> {
+pub fn decode_input(bytes: Bytes) -> Result<NodeInput, DecodeError> {
     proto::Input::decode(bytes)?.try_into()
 }
 
-/// Leaves out the planted bug ([`flaw`](Config::flaw)), which real nodes do not have.
-pub fn encode_config(config: &Config) -> Vec<u8> {
+/// Leaves out the planted bug ([`flaw`](cartwheel_core::Config::flaw)), which real nodes do not have.
+pub fn encode_config(config: &NodeConfig) -> Vec<u8> {
     proto::Config::from(config).encode_to_vec()
 }
 
-pub fn decode_config(bytes: Bytes) -> Result<Config, DecodeError> {
+/// The settings of a release without [`NodeConfig`] become [those of a former driver](NodeConfig::of_former_driver).
+pub fn decode_config(bytes: Bytes) -> Result<NodeConfig, DecodeError> {
     proto::Config::decode(bytes)?.try_into()
 }
 

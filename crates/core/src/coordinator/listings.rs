@@ -431,7 +431,7 @@ impl LocalScan {
                 OneValueBuckets::of(&scan.query, &cx.env.cluster, &cx.env.config.effective_props());
         }
         if !cx.has(Flaw::ListingsIgnoreExpiry) {
-            scan.now = cx.now.wall;
+            scan.now = cx.cluster_time().for_reads;
         }
         cx.storage(StorageOp::Scan { scan }, Waiter::Listing(self));
     }

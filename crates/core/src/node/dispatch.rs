@@ -31,7 +31,7 @@ use crate::pending_storage::Waiter;
 use crate::replica::{Reaper, ReplicaServer, Sweeper, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::Instant;
-use crate::version::{Context, Expiry, Policy, Siblings, Value};
+use crate::version::{Context, Policy, Siblings, Value};
 
 impl Machines {
     pub(super) fn start(&mut self, cx: &mut Cx) {
@@ -102,11 +102,13 @@ impl Machines {
         if let Err(error) = self.admit(cx) {
             return cx.reply(call, Err(error));
         }
-        if self.gossip.serves(cx.env) {
+        if self.gossip.serves(cx.env) && !self.wait_for_clocks(cx) {
             return self.serve(cx, request, votes, expires_at);
         }
         let may_serve_soon = cx.env.cluster.is_active(cx.me());
-        if self.gossip.startup_state() == StartupState::Waiting && may_serve_soon {
+        if self.gossip.serves(cx.env)
+            || (self.gossip.startup_state() == StartupState::Waiting && may_serve_soon)
+        {
             self.waiting_clients.push((request, votes, expires_at));
         } else {
             cx.reply(call, Err(ClientError::NotAMember));
@@ -161,13 +163,15 @@ impl Machines {
                 let written_at = context.write_time(cx.now.wall);
                 let ttl =
                     if matches!(value, Value::Tombstone) { 0 } else { options.ttl.unwrap_or(props.ttl) };
-                let expiry = Expiry::after(cx.now.wall, ttl);
+                let expiry = cx.expiry_after(ttl);
                 (Write { request, context, value: value.into(), written_at, expiry }, options)
             }
             ClientOp::Update { op, context, options } => {
                 let value = WriteContent::Changed(Arc::new(Mutation { op, context }));
-                let expiry = Expiry::after(cx.now.wall, options.ttl.unwrap_or(props.ttl));
-                (Write { request, context: Context::EMPTY, value, written_at: cx.now.wall, expiry }, options)
+                let expiry = cx.expiry_after(options.ttl.unwrap_or(props.ttl));
+                // A coordinator of an earlier release lets the stored value expire by this time.
+                let written_at = cx.cluster_time().for_reads;
+                (Write { request, context: Context::EMPTY, value, written_at, expiry }, options)
             }
             ClientOp::Merge { siblings, options } => {
                 let needs = Needs::of_write(&options, &props)?;
@@ -260,7 +264,7 @@ impl Machines {
                 // The write must be later than everything that the get has found.
                 let write = Arc::make_mut(&mut put.write);
                 write.written_at = write.written_at.max(answer.context().write_time(cx.now.wall));
-                condition.unmet(&answer.expired(cx.now.wall)).map(ClientError::Unfit)
+                condition.unmet(&answer.expired(|| cx.cluster_time().for_reads)).map(ClientError::Unfit)
             }
             Err(error) => Some(error),
         };
@@ -302,7 +306,7 @@ impl Machines {
         for (request, ..) in self.waiting_clients.extract_if(.., |(.., expires_at)| *expires_at <= now) {
             cx.reply(request.call, Err(ClientError::Timeout { needed: 1, got: 0 }));
         }
-        if self.gossip.serves(cx.env) {
+        if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env) && !self.wait_for_clocks(cx) {
             for (request, votes, expires_at) in core::mem::take(&mut self.waiting_clients) {
                 self.serve(cx, request, votes, expires_at);
             }
@@ -568,6 +572,10 @@ impl Machines {
             }
             Timer::ReapMore => self.reaper.on_budget(cx),
             Timer::Expiry => Sweeper::on_timer(cx),
+            Timer::Clocks => {
+                self.clocks_timer_at = None;
+                self.serve_waiting_clients(cx);
+            }
             Timer::Rebuild => self.rebuilder.on_timer(cx),
             Timer::Gossip => {
                 let has_handed_over = self.handoff.is_idle() && cx.env.hint_totals.totals().is_empty();

@@ -34,7 +34,9 @@ impl Machines {
     pub(super) fn on_listing_message(&mut self, cx: &mut Cx, from: NodeId, message: ListingMessage) {
         match message {
             ListingMessage::Ask { op, n, scan } => {
-                let takes_part = self.gossip.is_ready() && self.gossip.has_compared_with(cx, from);
+                let takes_part = self.gossip.is_ready()
+                    && self.gossip.has_compared_with(cx, from)
+                    && !cx.env.awaits_clocks(cx.now);
                 LocalScan::on_ask(cx, from, op, n, scan, takes_part);
             }
             ListingMessage::Answer { op, result } => self.listings.on_page(cx, from, op, result),

@@ -1,6 +1,6 @@
 //! Frees the space of expired values, by replacing them with [their tombstones](crate::version::Siblings::expired).
 //!
-//! Each node does this for its own records, and sends nothing. Reads do not wait for it, because they look at the clock
+//! Each node does this for its own records, and sends nothing. Reads do not wait for it, because they look at the time
 //! themselves. The tombstones are then [reaped](super::reap) like all others.
 
 use crate::cx::Cx;
@@ -32,7 +32,8 @@ impl Sweeper {
 
     pub fn on_timer(cx: &mut Cx) {
         if cx.storage_has_room() {
-            cx.storage(StorageOp::ScanExpired { now: cx.now.wall, limit: BATCH_MAX }, Waiter::ExpiryScan);
+            let now = cx.cluster_time().for_deletes();
+            cx.storage(StorageOp::ScanExpired { now, limit: BATCH_MAX }, Waiter::ExpiryScan);
         } else {
             Self::schedule(cx);
         }
@@ -41,7 +42,11 @@ impl Sweeper {
     pub fn on_page(&mut self, cx: &mut Cx, result: Result<Page, StorageError>) {
         let Ok(Page { records, next }) = result else { return Self::schedule(cx) };
         self.has_more = next.is_some();
-        let now = if cx.has(Flaw::ExpiryTakesSiblings) { WallTime(u64::MAX) } else { cx.now.wall };
+        let now = if cx.has(Flaw::ExpiryTakesSiblings) {
+            WallTime(u64::MAX)
+        } else {
+            cx.cluster_time().for_deletes()
+        };
         for (key, siblings) in records {
             if cx.storage_has_room() {
                 cx.background_done(1);

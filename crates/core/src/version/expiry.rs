@@ -4,7 +4,7 @@
 //! the write itself, and nothing else. A tombstone with a new dot could not be so exact: a past that contains the expired dot
 //! also contains all earlier dots of its actor, which may be siblings that live on.
 //!
-//! Each node makes the change by its own clock. If two copies of a version meet, the tombstone wins.
+//! Each node makes the change itself, by the clocks of the majority. If two copies of a version meet, the tombstone wins.
 
 #[cfg(test)]
 mod laws;

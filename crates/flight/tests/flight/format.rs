@@ -147,7 +147,7 @@ fn read_input(value: &Bytes) -> AnyRecordedInput {
         expiry: Expiry::NEVER,
     };
     let result = Ok(Siblings::from_versions(vec![version]));
-    let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result });
+    let input = Input::Storage(StorageCompletion::Read { ticket: Ticket(1), result }).into();
     AnyRecordedInput(RecordedInput { now: since(), input, digest: Some(1) })
 }
 

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::version::{Siblings, Value};
-use cartwheel_core::{ClientOp, Input, ReadOptions};
+use cartwheel_core::{ClientOp, Input, NodeInput, ReadOptions};
 use cartwheel_flight::{BootRecording, Outcome, Values, find, re_execute, redact};
 use cartwheel_sim::swarm;
 
@@ -76,7 +76,7 @@ fn a_recording_of_hashes_contains_no_values() {
     for boot in boots(&run) {
         re_execute(&boot, None, &mut |moment| {
             if let Some(Input::Storage(StorageCompletion::Applied { result: Ok(Ok(change)), .. })) =
-                moment.input
+                moment.input.and_then(NodeInput::to_base).as_deref()
             {
                 check(&change.siblings);
             }
@@ -116,7 +116,8 @@ fn a_changed_input_is_found_and_named() {
         let mut number = 0;
         let reading = BootRecording { birth: None, ..boot.clone() };
         re_execute(&reading, None, &mut |moment| {
-            if matches!(moment.input, Some(Input::Client(request)) if request.call == changed) {
+            if matches!(moment.input.and_then(NodeInput::to_base).as_deref(), Some(Input::Client(request)) if request.call == changed)
+            {
                 index = Some(number);
             }
             number += 1;

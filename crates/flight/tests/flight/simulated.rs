@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
-use cartwheel_core::Input;
 use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::{Input, NodeInput};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::{NodeEvent, Observers, Scenario, run_observed};
+use cartwheel_sim::{NodeStep, Observers, Scenario, StepCause, run_observed};
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits { bytes_max: 1 << 40, free_min: 0 };
@@ -43,8 +43,8 @@ pub fn record_simulation(
     let dir = tempfile::tempdir().expect("a directory");
     let mut recorders: BTreeMap<u32, (Recorder, u64)> = BTreeMap::new();
     let mut inputs = 0;
-    let mut record = |event: NodeEvent<'_>| match event {
-        NodeEvent::Born { node, config, boot, now, outputs, next } => {
+    let mut record = |NodeStep { node, now, cause, outputs, next, .. }: NodeStep<'_>| match cause {
+        StepCause::Start(config, boot) => {
             // Dropping the recorder of the previous boot writes its remaining inputs.
             recorders.remove(&node);
             let origin = origin(node, boot.store, boot.number, values);
@@ -53,14 +53,14 @@ pub fn record_simulation(
                 Recorder::begin(&node_directory(&dir, node), limits, origin, birth, (outputs, next));
             recorders.insert(node, (recorder.expect("a recorder"), 0));
         }
-        NodeEvent::Heard { node, now, input, outputs, next } => {
+        StepCause::Input(input) => {
             let (recorder, input_count) = recorders.get_mut(&node).expect("the node has a recorder");
             *input_count += 1;
-            let replacement = replace(inputs, input);
+            let replacement = input.to_base().and_then(|input| replace(inputs, &input)).map(NodeInput::Base);
             let input = replacement.as_ref().unwrap_or(input);
             // A real node also passes the bytes of its peers' messages.
             let bytes = match input {
-                Input::Peer { message, .. } => Some(cartwheel_wire::encode_message(message)),
+                NodeInput::Base(Input::Peer { message, .. }) => Some(cartwheel_wire::encode_message(message)),
                 _ => None,
             };
             recorder.record_input(now, input, bytes.as_ref());
@@ -70,9 +70,10 @@ pub fn record_simulation(
                 recorders.values_mut().for_each(|(recorder, input_count)| write_out(recorder, *input_count));
             }
         }
+        _ => panic!("a step cannot be recorded: {cause:?}"),
     };
     let mut observers = Observers::default();
-    observers.on_node_event = Some(&mut record);
+    observers.on_node_step = Some(&mut record);
     run_observed(scenario, seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }

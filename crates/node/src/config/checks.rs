@@ -127,6 +127,7 @@ impl ConfigFile {
             ("scrub_interval_ms", Some(self.scrub_interval_ms), 0..=REAP_LIMIT_MS),
             ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),
             ("requests_max", count(self.requests_max), 1..=1 << 24),
+            ("storage_wait_max_ms", self.storage_wait_max_ms, 0..=TIME_LIMIT_MS),
             ("suspect_after", count(self.suspect_after), 1..=1 << 20),
             ("hedge_after_ms", self.hedge_after_ms, 0..=TIME_LIMIT_MS),
             ("request_timeout_ms", self.request_timeout_ms, TIME_MS),

@@ -38,7 +38,7 @@ use crate::peers::inquiry::SURVEYS_MAX;
 use crate::peers::listener::{self, Inbox};
 use crate::peers::saved_cluster::SavedCluster;
 use crate::planted_bugs::PlantedBug;
-use crate::runtime::{self, Clock, JoinSet};
+use crate::runtime::{self, JoinSet};
 use crate::security::{Gate, SharedPolicy};
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
@@ -375,7 +375,7 @@ fn server(
              if acknowledged; set allow_mult = true to keep them (docs/use/bucket-types.md)"
         );
     }
-    let clock = Clock::start();
+    let clock = peers.clock;
     let mut out = Outbox::new();
     let about = NodeInfo {
         cluster: settings.file.cluster.clone(),
@@ -386,7 +386,7 @@ fn server(
         continuous_since: boot.continuous_since,
     };
     let now = clock.now();
-    let node = Node::start(settings.core.clone().into(), boot.clone(), now, &mut out);
+    let node = Node::start(settings.core.clone(), boot.clone(), now, &mut out);
     // Publish users and grants before the node answers its first client.
     security.publish(node.status().cluster(), &settings.file.data);
     let saved_status = boot.cluster.as_ref().map(|cluster| cluster.status(settings.core.node));

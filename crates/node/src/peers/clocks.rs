@@ -1,17 +1,24 @@
-//! Compares the clock of this node with that of a peer. Clocks decide about expiry and under last-write-wins, so an
-//! operator must learn when they disagree.
+//! Compares the clock of this node with that of a peer. The core needs the readings for expiry. Single clocks decide under
+//! last-write-wins, so an operator must also learn when they disagree.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::ClockReading;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::time::{Now, WallTime};
 use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
 
 use crate::peers::handshake::Credentials;
 use crate::peers::inquiry::{self, Question};
+use crate::peers::listener::PeerInput;
 use crate::peers::outgoing::Peer;
+use crate::runtime::Clock;
 
-const MEASURE_INTERVAL: Duration = Duration::from_secs(30);
-/// The time between two looks at a peer to which there is no connection.
-const WAIT_INTERVAL: Duration = Duration::from_secs(1);
+/// The pause after a question without an answer doubles between these limits.
+const RETRY_MIN: Duration = Duration::from_millis(100);
+const RETRY_MAX: Duration = Duration::from_secs(30);
 /// The alert `CartwheelClocksDisagree` and the status page have the same limit.
 const OFFSET_US_MAX: u64 = 1_000_000;
 
@@ -37,17 +44,41 @@ impl ClockReport {
     }
 }
 
-/// Measures the clock of `peer` regularly while this node is connected to it.
-pub(crate) async fn watch(peer: &Peer, credentials: &Credentials) {
-    let mut was_off = false;
+/// This node asked at `asked_at` and `asked_us` by its own clocks, and the peer answered at `answered_us` by its clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Measurement {
+    pub asked_at: tokio::time::Instant,
+    pub asked_us: u64,
+    pub answered_us: u64,
+}
+
+/// Measures the clock of `peer` regularly while this node is connected to it, and passes the readings to the core.
+pub(crate) async fn watch(
+    peer: Arc<Peer>,
+    credentials: Arc<Credentials>,
+    own_clock: Clock,
+    peer_inputs: mpsc::Sender<PeerInput>,
+) {
+    let (mut was_off, mut pause, mut backoff) = (false, RETRY_MAX, RETRY_MIN);
     loop {
-        tokio::time::sleep(WAIT_INTERVAL).await;
+        _ = tokio::time::timeout(pause, peer.clock_doubted()).await;
         if !peer.is_connected() {
+            pause = RETRY_MAX;
             continue;
         }
-        let clock = inquiry::ask(peer, credentials, &Question::default()).await.ok().map(|(_, clock)| clock);
-        peer.set_clock(clock);
-        if let Some(clock) = clock.filter(|clock| clock.is_off() != was_off) {
+        let Ok((_, measurement)) = inquiry::ask(&peer, &credentials, &Question::default()).await else {
+            peer.set_clock(None);
+            (pause, backoff) = (backoff, (backoff * 2).min(RETRY_MAX));
+            continue;
+        };
+        let Measurement { asked_at, asked_us, answered_us } = measurement;
+        let clock = ClockReport::measure(asked_us, answered_us, asked_at.elapsed());
+        peer.set_clock(Some(clock));
+        let asked = Now { monotonic: own_clock.monotonic(asked_at), wall: WallTime(asked_us) };
+        let reading = ClockReading::new(NodeId::from_name(&peer.name), asked, WallTime(answered_us));
+        (pause, backoff) = (reading.repeat_after(), RETRY_MIN);
+        drop(peer_inputs.send(PeerInput::Clock(reading)).await);
+        if clock.is_off() != was_off {
             was_off = clock.is_off();
             let (peer, ahead_ms) = (&peer.name, clock.offset_us / 1_000);
             if was_off {
@@ -60,8 +91,6 @@ pub(crate) async fn watch(peer: &Peer, credentials: &Credentials) {
                 tracing::info!(peer, ahead_ms, "the peer's clock no longer disagrees");
             }
         }
-        // A peer that has come back may have another clock.
-        _ = tokio::time::timeout(MEASURE_INTERVAL, peer.disconnected()).await;
     }
 }
 

@@ -1,7 +1,7 @@
-//! Lets one node ask another for something that only people need: its clock, its status, or its record of a key.
+//! Lets one node ask another for its clock, its status, or its record of a key.
 //!
 //! An inquiry has a connection of its own to the port for peers, with the usual TLS and handshake. The caller sends one
-//! [`Question`], and gets one [`Reply`]. The core sees nothing of it, so an inquiry can neither repair a key nor make a
+//! [`Question`], and gets one [`Reply`]. The core gets no message, so an inquiry can neither repair a key nor make a
 //! peer look alive.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::clients::api::ClientApi;
-use crate::peers::clocks::ClockReport;
+use crate::peers::clocks::Measurement;
 use crate::peers::frame::{self, FrameError};
 use crate::peers::handshake::{Credentials, HandshakeError, Intent};
 use crate::peers::outgoing::{self, Connection, Peer};
@@ -86,14 +86,14 @@ pub(crate) async fn ask(
     peer: &Peer,
     credentials: &Credentials,
     question: &Question,
-) -> Result<(Bytes, ClockReport), String> {
+) -> Result<(Bytes, Measurement), String> {
     let exchange = async {
         let (mut reader, mut writer) = outgoing::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
-        let (asked_us, began) = (runtime::unix_micros(), tokio::time::Instant::now());
+        let (asked_us, asked_at) = (runtime::unix_micros(), tokio::time::Instant::now());
         send(&mut writer, question).await?;
         let reply = Reply::decode(reader.next().await?.ok_or(HandshakeError::Closed)?)?;
-        Ok((ClockReport::measure(asked_us, reply.clock_us, began.elapsed()), reply))
+        Ok((Measurement { asked_at, asked_us, answered_us: reply.clock_us }, reply))
     };
     let result = timeout(INQUIRY_TIMEOUT, exchange).await.map_err(|_| no_answer())?;
     let (clock, Reply { content, error, .. }) = result.map_err(|error: HandshakeError| error.to_string())?;

@@ -5,6 +5,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::message::Message;
 use tokio::io::{ReadHalf, WriteHalf};
@@ -43,6 +44,8 @@ pub(crate) enum PeerInput {
     /// Another process has connected under the name of `node`. The server sends a ping to the process that this node
     /// has accepted as `node`, to find out whether that process is still alive.
     Contested { node: NodeId },
+    /// A peer has answered this node's question for its time.
+    Clock(ClockReading),
 }
 
 #[derive(Clone)]

@@ -60,7 +60,7 @@ pub(crate) struct Peer {
     reconnect_requested: Notify,
     peer_returned: Notify,
     is_connected: AtomicBool,
-    connection_ended: Notify,
+    clock_doubted: Notify,
     clock: Mutex<Option<ClockReport>>,
     pub connects: AtomicU64,
     /// The last connection or attempt has failed, and none has succeeded since.
@@ -81,7 +81,7 @@ impl Peer {
             reconnect_requested: Notify::new(),
             peer_returned: Notify::new(),
             is_connected: AtomicBool::default(),
-            connection_ended: Notify::new(),
+            clock_doubted: Notify::new(),
             clock: Mutex::default(),
             connects: AtomicU64::default(),
             has_failed: AtomicBool::default(),
@@ -115,6 +115,8 @@ impl Peer {
     /// again.
     pub fn on_call(&self, ip: IpAddr) {
         *self.last_call_from.lock().unwrap_or_else(PoisonError::into_inner) = Some(ip);
+        // If this machine has stood still with both of its clocks, the new call is the only sign of it.
+        self.doubt_clock();
         self.retry_now();
     }
 
@@ -164,9 +166,13 @@ impl Peer {
         self.is_connected.load(Ordering::Relaxed)
     }
 
-    /// Waits until a connection has ended since the last call.
-    pub async fn disconnected(&self) {
-        self.connection_ended.notified().await;
+    /// Has the peer's clock measured again at once.
+    pub fn doubt_clock(&self) {
+        self.clock_doubted.notify_one();
+    }
+
+    pub async fn clock_doubted(&self) {
+        self.clock_doubted.notified().await;
     }
 
     /// Returns the last measurement of the peer's clock, unless the connection is gone.
@@ -227,13 +233,14 @@ pub(crate) async fn run(
                 peer.has_failed.store(false, Ordering::Relaxed);
                 (backoff, last_failure) = (BACKOFF_MIN, String::new());
                 peer.is_connected.store(true, Ordering::Relaxed);
+                // A peer that has come back may have another clock.
+                peer.doubt_clock();
                 let reason = tokio::select! {
                     biased; // Write nothing more to a connection that is to be replaced.
                     () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
                     reason = send_messages(&peer, connection) => reason,
                 };
                 peer.is_connected.store(false, Ordering::Relaxed);
-                peer.connection_ended.notify_one();
                 reason
             }
             Err(error) => {

@@ -7,7 +7,7 @@ pub(super) mod snapshot;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{Boot, Config, Input, Output};
+use cartwheel_core::{Boot, Config, Input, NodeConfig, NodeInput, Output};
 
 use self::recorder::Recorder;
 use super::agenda::{Agenda, Event};
@@ -34,10 +34,32 @@ pub struct Observers<'a> {
     pub on_recording: Option<&'a mut dyn FnMut(Recording)>,
     /// The recording comes in one part at the end, as a page needs it. Its memory then grows with the run.
     pub wants_whole_recording: bool,
-    /// This gets every input of every node, with its outputs.
+    /// This gets every start and every input of every node, with its outputs. That is enough to execute a node again.
+    pub on_node_step: Option<&'a mut dyn FnMut(NodeStep<'_>)>,
+    /// This gets the same steps, as far as [`Config`] and [`Input`] can express them.
     pub on_node_event: Option<&'a mut dyn FnMut(NodeEvent<'_>)>,
     /// This gets the [explicit scenario](crate::run_and_spell_out) at the end. Its memory grows with the run.
     pub on_explicit_scenario: Option<&'a mut dyn FnMut(Scenario)>,
+}
+
+/// One call of a node's core.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct NodeStep<'a> {
+    /// Nodes are counted from 0.
+    pub node: u32,
+    pub now: Now,
+    pub cause: StepCause<'a>,
+    pub outputs: &'a [Output],
+    /// The node wants its next timeout at this time.
+    pub next: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum StepCause<'a> {
+    Start(&'a NodeConfig, &'a Boot),
+    Input(&'a NodeInput),
 }
 
 /// An event of a node, with its time, its outputs, and the next timeout. Nodes are counted from 0.
@@ -75,8 +97,26 @@ impl<'a> Audience<'a> {
         self.recorder.as_deref_mut()
     }
 
-    pub fn node_listener(&mut self) -> Option<&mut (dyn FnMut(NodeEvent<'_>) + 'a)> {
-        self.observers.on_node_event.as_deref_mut()
+    pub fn wants_steps(&self) -> bool {
+        self.observers.on_node_step.is_some() || self.observers.on_node_event.is_some()
+    }
+
+    pub fn pass_step_on(&mut self, step: NodeStep<'_>) {
+        if let Some(on_step) = &mut self.observers.on_node_step {
+            on_step(step);
+        }
+        let Some(on_event) = &mut self.observers.on_node_event else { return };
+        let NodeStep { node, now, cause, outputs, next } = step;
+        match cause {
+            StepCause::Start(config, boot) => {
+                on_event(NodeEvent::Born { node, config, boot, now, outputs, next })
+            }
+            StepCause::Input(input) => {
+                if let Some(input) = &input.to_base() {
+                    on_event(NodeEvent::Heard { node, now, input, outputs, next });
+                }
+            }
+        }
     }
 
     /// Returns whether the run goes on.

@@ -6,7 +6,7 @@ use cartwheel_core::membership::Contact;
 use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Boot, Config, RepairMechanisms};
+use cartwheel_core::{Boot, Config, NodeConfig, RepairMechanisms};
 
 use super::common::{decode_quorum, encode_quorum};
 use super::{
@@ -22,9 +22,9 @@ const POLICIES: &Codes<Policy, proto::Policy> = &[
     (Policy::OneValue, proto::Policy::OneValue),
 ];
 
-// The settings are too many to destructure. The compiler still reports a new one, where the struct is built.
-impl From<&Config> for proto::Config {
-    fn from(config: &Config) -> Self {
+// The settings are too many to destructure. The compiler still reports a new one of `Config`, where that is built.
+impl From<&NodeConfig> for proto::Config {
+    fn from(config: &NodeConfig) -> Self {
         let shares = config
             .shares
             .iter()
@@ -68,6 +68,10 @@ impl From<&Config> for proto::Config {
             siblings_bytes_max: config.siblings_bytes_max,
             data_type_bytes_max: config.data_type_bytes_max,
             digest_reply_bytes_min: config.digest_reply_bytes_min,
+            fallbacks_fill_reads: config.fallbacks_fill_reads,
+            storage_wait_max: config.storage_wait_max.map(to_nanos),
+            announces_features: config.announces_features,
+            compares_clocks: config.compares_clocks,
             repairs_off: encode_repairs(config.healing),
             hedge_after: match config.read_policy {
                 ReadPolicy::Hedged { after } => Some(after.map_or(0, |after| after.as_nanos() as u64)),
@@ -77,12 +81,12 @@ impl From<&Config> for proto::Config {
     }
 }
 
-impl TryFrom<proto::Config> for Config {
+impl TryFrom<proto::Config> for NodeConfig {
     type Error = DecodeError;
     fn try_from(config: proto::Config) -> Result<Self> {
         let share = |proto::NodeShare { node, share }| Ok((NodeId(node), required("share.share", share)?));
         let hedged = |ns: u64| ReadPolicy::Hedged { after: (ns > 0).then(|| Duration::from_nanos(ns)) };
-        Ok(Self {
+        let mut decoded = Self::of_former_driver(Config {
             node: NodeId(config.node),
             contact: Contact { name: config.name, address: config.address },
             founders: config.founders.into_iter().map(NodeId).collect(),
@@ -123,7 +127,12 @@ impl TryFrom<proto::Config> for Config {
             healing: decode_repairs(config.repairs_off),
             read_policy: config.hedge_after.map_or(ReadPolicy::AllAtOnce, hedged),
             flaw: None,
-        })
+        });
+        decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
+        decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
+        decoded.announces_features = config.announces_features;
+        decoded.compares_clocks = config.compares_clocks;
+        Ok(decoded)
     }
 }
 

@@ -28,14 +28,14 @@ use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::replica::{Change as RecordChange, HintTotal, Record, UpdateError, WriteContent};
 use cartwheel_core::ring::{Partition, Phase, Ring, RingEpoch, RingVersion};
 use cartwheel_core::storage::{Page, RecordSummary, StorageCompletion, StorageError, Ticket};
-use cartwheel_core::time::WallTime;
+use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{
     Actor, Context, Digest, Dot, Expiry, Policy, Siblings, Value, Version, VersionVector,
 };
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, Condition, Config, Input,
-    InvalidRequest, Key, Needs, Quorum, QuorumKind, ReadOptions, RepairMechanisms, UnmetCondition,
-    WriteOptions,
+    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientRequest, ClockReading, Condition,
+    Config, Input, InvalidRequest, Key, Needs, NodeConfig, NodeInput, Quorum, QuorumKind, ReadOptions,
+    RepairMechanisms, UnmetCondition, WriteOptions,
 };
 use quickcheck::{Arbitrary, Gen};
 
@@ -59,8 +59,8 @@ newtypes! {
     AnyContext(Context) = context;
     AnyKey(Key) = key;
     AnyCluster(Cluster) = cluster;
-    AnyInput(Input) = input;
-    AnyConfig(Config) = config;
+    AnyInput(NodeInput) = node_input;
+    AnyConfig(NodeConfig) = node_config;
     AnyBoot(Boot) = boot;
 }
 
@@ -621,6 +621,26 @@ fn input(g: &mut Gen) -> Input {
         8 => Input::Timeout,
         _ => Input::Admin(AdminRequest { call, op: admin_op(g) }),
     }
+}
+
+fn node_input(g: &mut Gen) -> NodeInput {
+    match input(g) {
+        Input::Client(request) if below(g, 4) == 0 => NodeInput::GetForWrite(request),
+        Input::Timeout if any(g) => {
+            let asked = Now { monotonic: Instant(any(g)), wall: WallTime(any(g)) };
+            NodeInput::Clock(ClockReading::new(node(g), asked, WallTime(any(g))))
+        }
+        input => input.into(),
+    }
+}
+
+fn node_config(g: &mut Gen) -> NodeConfig {
+    let mut config = NodeConfig::from(config(g));
+    config.fallbacks_fill_reads = any(g);
+    config.storage_wait_max = option(g, span);
+    config.announces_features = any(g);
+    config.compares_clocks = any(g);
+    config
 }
 
 fn span(g: &mut Gen) -> Duration {

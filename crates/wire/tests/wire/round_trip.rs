@@ -7,7 +7,7 @@ use cartwheel_core::replica::Change;
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Dot, Expiry, Siblings, Value, Version, VersionVector};
-use cartwheel_core::{ClientOp, ClientRequest, Input, Key, WriteOptions};
+use cartwheel_core::{ClientOp, ClientRequest, Input, Key, NodeInput, WriteOptions};
 use cartwheel_wire::{
     SplitMessage, decode_boot, decode_cluster, decode_config, decode_context, decode_input, decode_key,
     decode_message, decode_record, encode_boot, encode_cluster, encode_config, encode_context, encode_input,
@@ -18,7 +18,7 @@ use crate::arbitrary::{AnyBoot, AnyCluster, AnyConfig, AnyContext, AnyInput, Any
 use crate::golden;
 
 /// Encodes `input` without its large values, and inserts them again.
-fn join_values(input: &Input, message: Option<&Bytes>) -> Bytes {
+fn join_values(input: &NodeInput, message: Option<&Bytes>) -> Bytes {
     let mut split = SplitMessage::default();
     put_input(&mut split, input, message);
     let mut joined = split.bytes.clone();
@@ -55,6 +55,7 @@ fn the_large_values_of_frequent_inputs_are_not_copied() {
         Input::Storage(StorageCompletion::Applied { ticket, result: Ok(Ok(change)) }),
         Input::Client(ClientRequest { call: CallId(1), request: RequestId(1), key, op, timeout: None }),
     ] {
+        let input = input.into();
         let mut split = SplitMessage::default();
         put_input(&mut split, &input, Some(&bytes));
         assert!(split.bytes.len() < 200 && split.values().len() == 1, "{input:?}");
@@ -90,7 +91,7 @@ cartwheel_laws::laws! {
     fn split_inputs_from_peers(message: AnyMessage) -> bool {
         let bytes = encode_message(&message.0);
         [decode_message(bytes.clone()).expect("encoded bytes can be decoded"), message.0].into_iter().all(|message| {
-            let input = Input::Peer { from: NodeId(7), message };
+            let input = Input::Peer { from: NodeId(7), message }.into();
             decode_input(join_values(&input, Some(&bytes))) == Ok(input)
         })
     }

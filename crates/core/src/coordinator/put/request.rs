@@ -64,8 +64,14 @@ impl PutRequest {
         hint_home: Option<NodeId>,
         policy: Policy,
     ) -> Update {
+        let write = match self.write.value {
+            WriteContent::Changed(_) if cx.env.config.compares_clocks => {
+                Arc::new(self.write.with_expired_until(cx.cluster_time().for_deletes()))
+            }
+            _ => Arc::clone(&self.write),
+        };
         let coordinate = Update::Coordinate {
-            write: Arc::clone(&self.write),
+            write,
             made,
             mint: cx.mint_actor(),
             continuous_since: cx.env.continuous_since(),

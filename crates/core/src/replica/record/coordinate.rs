@@ -27,7 +27,7 @@ impl Record {
             }
             WriteContent::Changed(mutation) => {
                 // The change must not give a new life to a value that has expired, but is still stored.
-                self.siblings = self.siblings.expired(write.written_at);
+                self.siblings = self.siblings.expired(write.expired_until());
                 let held = MergedValue::of(&self.siblings, mutation.op.kind());
                 // If the record keeps a version of its own actor that the change does not replace, the new actor must
                 // start: a past cannot contain a later dot of an actor without containing the earlier ones.

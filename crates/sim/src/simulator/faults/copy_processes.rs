@@ -85,7 +85,7 @@ impl CopyProcesses {
         let (now, commits) = (process.clock.read(agenda.now()), disk.log.known_synced());
         let (mut outbox, damage) =
             (Outbox::new(), disk.gaps.as_ref().map(|gaps| Input::Storage(gaps.report())));
-        let core = Node::start(config.into(), boot, now, &mut outbox);
+        let core = Node::start(config, boot, now, &mut outbox);
         self.started += 1;
         let start = self.started;
         self.by_node.insert(node, CopyProcess { node: core, disk, start, original: None });

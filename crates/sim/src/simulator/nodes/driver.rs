@@ -5,13 +5,13 @@ use std::mem;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
-use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, Outbox, Output};
+use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, NodeInput, Outbox, Output};
 
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Trigger};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
-use crate::simulator::observers::NodeEvent;
+use crate::simulator::observers::{NodeStep, StepCause};
 use crate::simulator::oracle::NodeStart;
 use crate::simulator::streams::Component;
 use crate::views::report::Traffic;
@@ -34,6 +34,7 @@ impl Simulator<'_> {
         let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.agenda.now() });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
+        process.config.compares_clocks = false;
         process.reset_for_start(self.agenda.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
@@ -43,18 +44,14 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         let now = process.clock.read(self.agenda.now());
         let mut outbox = Outbox::new();
-        let core = Node::start(process.config.clone().into(), boot.clone(), now, &mut outbox);
-        if let Some(listener) = self.audience.node_listener() {
-            let (config, boot, outputs) = (&process.config, &boot, outbox.outputs());
-            listener(NodeEvent::Born {
-                node: node.index(),
-                config,
-                boot,
-                now,
-                outputs,
-                next: core.next_timeout(),
-            });
-        }
+        let core = Node::start(process.config.clone(), boot.clone(), now, &mut outbox);
+        self.audience.pass_step_on(NodeStep {
+            node: node.index(),
+            now,
+            cause: StepCause::Start(&process.config, &boot),
+            outputs: outbox.outputs(),
+            next: core.next_timeout(),
+        });
         process.node = Some(core);
         self.nodes.update_ring(self.agenda.now(), node);
         self.execute_outputs(node, &mut outbox);
@@ -96,25 +93,32 @@ impl Simulator<'_> {
     }
 
     /// Passes an input to a node, and executes the resulting outputs. A node that is down receives nothing.
-    pub fn handle(&mut self, node: NodeIndex, input: Input) {
-        self.record(|recorder, snapshot| recorder.record_input(snapshot, node, &input));
-        if self.nodes[node].node.is_none() {
-            return;
+    #[inline(always)]
+    pub fn handle(&mut self, node: NodeIndex, input: impl Into<NodeInput>) {
+        self.handle_input(node, input.into());
+    }
+
+    fn handle_input(&mut self, node: NodeIndex, input: NodeInput) {
+        if let Some(input) = &input.to_base() {
+            self.record(|recorder, snapshot| recorder.record_input(snapshot, node, input));
+            if self.nodes[node].node.is_none() {
+                return;
+            }
+            self.meter.on_input(self.agenda.now(), node, input);
+            self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, input));
         }
-        self.meter.on_input(self.agenda.now(), node, &input);
-        self.inform(|oracle, snapshot| oracle.on_input(snapshot, node, &input));
         let process = &mut self.nodes.processes[node.position()];
         let now = process.clock.read(self.agenda.now());
         let Some(core) = &mut process.node else { return };
         let mut outbox = mem::take(&mut self.nodes.outbox);
-        let copy = self.audience.node_listener().is_some().then(|| Box::new(input.clone()));
-        core.handle(now, input, &mut outbox);
+        let copy = self.audience.wants_steps().then(|| Box::new(input.clone()));
+        core.handle_input(now, input, &mut outbox);
         core.check_invariants();
-        if let (Some(listener), Some(input)) = (self.audience.node_listener(), &copy) {
-            listener(NodeEvent::Heard {
+        if let Some(input) = &copy {
+            self.audience.pass_step_on(NodeStep {
                 node: node.index(),
                 now,
-                input,
+                cause: StepCause::Input(input),
                 outputs: outbox.outputs(),
                 next: core.next_timeout(),
             });

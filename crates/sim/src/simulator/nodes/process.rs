@@ -8,7 +8,7 @@ use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::Ticket;
 use cartwheel_core::time::Instant;
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Config, Node, RepairMechanisms, Status};
+use cartwheel_core::{Config, Node, NodeConfig, RepairMechanisms, Status};
 
 use super::clock::Clock;
 use super::device::Device;
@@ -20,7 +20,7 @@ use crate::simulator::streams::{Component, Stream, Streams};
 
 #[derive(Debug)]
 pub(crate) struct Process {
-    pub config: Config,
+    pub config: NodeConfig,
     /// Events that were scheduled for an earlier start are ignored.
     pub starts: u32,
     /// `None`: the node is down.
@@ -64,7 +64,7 @@ impl Process {
         let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
         let mut store_ids = streams.stream(Component::Stores { node: node.index() });
         Self {
-            config: Config { node: node.id(), ..config.clone() },
+            config: Config { node: node.id(), ..config.clone() }.into(),
             starts: 0,
             node: None,
             exists: node.index() < scenario.cluster.nodes,

@@ -3,7 +3,7 @@
 /// The lists have no limits, so decode this message only from a trusted file.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Input {
-    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6")]
+    #[prost(oneof = "input::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<input::Kind>,
 }
 /// Nested message and enum types in `Input`.
@@ -22,7 +22,22 @@ pub mod input {
         Admin(super::AdminRequest),
         #[prost(message, tag = "6")]
         Listing(super::ListingRequest),
+        #[prost(message, tag = "7")]
+        GetForWrite(super::ClientRequest),
+        #[prost(message, tag = "8")]
+        Clock(super::ClockReading),
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClockReading {
+    #[prost(fixed64, tag = "1")]
+    pub peer: u64,
+    #[prost(uint64, tag = "2")]
+    pub asked_monotonic_ns: u64,
+    #[prost(uint64, tag = "3")]
+    pub asked_wall_us: u64,
+    #[prost(uint64, tag = "4")]
+    pub shown_us: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClientRequest {

@@ -87,6 +87,14 @@ pub struct Config {
     pub hedge_after: ::core::option::Option<u64>,
     #[prost(uint64, optional, tag = "45")]
     pub expiry_interval: ::core::option::Option<u64>,
+    #[prost(bool, tag = "46")]
+    pub fallbacks_fill_reads: bool,
+    #[prost(uint64, optional, tag = "47")]
+    pub storage_wait_max: ::core::option::Option<u64>,
+    #[prost(bool, tag = "48")]
+    pub announces_features: bool,
+    #[prost(bool, tag = "49")]
+    pub compares_clocks: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {
