@@ -522,7 +522,7 @@ impl Get {
             }
             let is_long_overdue = now.since(read.sent_at) >= 2 * interval;
             let heard_at = cx.env.liveness.last_heard(read.node);
-            if now.since(heard_at) > interval && !read.is_suspected(cx) {
+            if (heard_at <= read.sent_at || now.since(heard_at) > interval) && !read.is_suspected(cx) {
                 if is_long_overdue {
                     cx.record_missed_reply(read.node, now);
                 }

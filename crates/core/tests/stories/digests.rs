@@ -98,7 +98,8 @@ fn a_get_does_not_wait_for_a_slow_home() {
     cluster.advance(SOON);
     assert_eq!(first_letters(&cluster, get), "a");
     cluster.cut.remove(&2);
-    let get = cluster.get(4, Quorum::All);
+    let get = cluster
+        .get_with(4, cartwheel_core::ReadOptions { r: Quorum::All, sloppy: false, ..Default::default() });
     cluster.advance(LONG);
     let unmet = ClientError::QuorumUnmet { quorum: QuorumKind::R, needed: 3, got: 2 };
     assert_eq!(cluster.reply(get), Some(&Err(unmet)));

@@ -63,6 +63,9 @@ pub struct TestCluster {
     pub address: &'static str,
     /// Nodes that start with `None` behave like earlier releases, which know no digests.
     pub digest_reply_bytes_min: Option<u64>,
+    /// These two are settings of nodes that start from now on.
+    pub fallbacks_fill_reads: bool,
+    pub announces_features: bool,
     /// Nodes whose outgoing messages are dropped.
     pub silent: BTreeSet<u64>,
     /// Everything that happened, with one line for each event. Messages for anti-entropy, membership and failure
@@ -148,6 +151,8 @@ impl TestCluster {
             data_type_bytes_max: None,
             address: "",
             digest_reply_bytes_min: Some(1_000),
+            fallbacks_fill_reads: true,
+            announces_features: true,
             silent: BTreeSet::new(),
             log: Vec::new(),
         };
@@ -223,7 +228,10 @@ impl TestCluster {
             seed: [node as u8; 32],
         };
         let mut outbox = Outbox::new();
-        let started = Node::start(config.into(), boot, self.clock(), &mut outbox);
+        let mut config = cartwheel_core::NodeConfig::from(config);
+        config.fallbacks_fill_reads = self.fallbacks_fill_reads;
+        config.announces_features = self.announces_features;
+        let started = Node::start(config, boot, self.clock(), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);
     }

@@ -1,6 +1,8 @@
 //! Tests puts and gets on a small cluster. Each test checks one guarantee.
 
+mod abandoned_writes;
 mod digests;
+mod filled_gets;
 mod forwards;
 mod lab;
 mod leaving;
@@ -142,8 +144,10 @@ fn a_forged_context_does_not_block_later_writes() {
 }
 
 #[test]
-fn not_found_from_an_empty_fallback_is_no_vote() {
+fn not_found_from_an_empty_fallback_is_no_vote_if_fallbacks_do_not_fill_reads() {
     let mut cluster = TestCluster::new(5);
+    cluster.fallbacks_fill_reads = false;
+    cluster.restart(1);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.cut.extend([2, 3]);
     let read = cluster.get(1, Quorum::Default);

@@ -85,7 +85,7 @@ fn with_notfound_ok_off_a_missing_key_is_not_found_although_a_home_is_down() {
 
 #[test]
 fn a_get_does_not_wait_for_suspected_nodes_if_its_quorum_cannot_be_met() {
-    let mut cluster = TestCluster::new(5);
+    let mut cluster = TestCluster::new(3);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.cut.extend([2, 3]);
     let early = cluster.get(1, Quorum::Default);

@@ -15,7 +15,7 @@ fn scenario(seconds: u32, rest: &str) -> Scenario {
     text.parse().unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn with_rows<T>(scenario: &Scenario, keep: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
+pub fn with_rows<T>(scenario: &Scenario, keep: impl Fn(&OperationRow<'_>) -> T) -> (Report, Vec<T>) {
     let mut rows = Vec::new();
     let mut on_operation = |row: &OperationRow<'_>| rows.push(keep(row));
     let mut observers = Observers::default();

@@ -9,6 +9,7 @@ mod figures;
 mod jsonl;
 mod lab;
 mod mutants;
+mod overload;
 mod page;
 mod released_items;
 mod replay;

@@ -31,9 +31,9 @@ impl ReplicaRead {
 
     /// Returns whether the node has ignored a ping: one for suspected nodes, or that of this get after the replica timeout.
     fn is_out_of_reach(&self, cx: &Cx) -> bool {
-        let silence = cx.silence_of(self.node).min(cx.time().since(self.sent_at));
+        let age = cx.time().since(self.sent_at);
         self.node != cx.me()
-            && (silence >= 2 * cx.env.config.replica_timeout
+            && ((age >= 2 * cx.env.config.replica_timeout && cx.silence_of(self.node) >= age)
                 || cx.env.liveness.ignores_pings(self.node)
                 || cx.env.cluster.is_gone(self.node))
     }

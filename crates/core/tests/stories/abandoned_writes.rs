@@ -1,0 +1,62 @@
+//! Tests writes that reach the disk or the other homes after their client has given up.
+
+use cartwheel_core::id::RequestId;
+use cartwheel_core::version::Context;
+use cartwheel_core::{Event, Key, Quorum};
+
+use crate::lab::{TestCluster, key};
+use crate::{LONG, SHORT};
+
+#[test]
+fn only_a_numbered_repetition_keeps_a_first_attempt_from_returning_after_a_delete() {
+    for (number, returns) in [(0, true), (1, false)] {
+        let mut cluster = TestCluster::new(3);
+        cluster.cut.insert(1);
+        cluster.put_as(1, 77, "milk", Context::EMPTY);
+        cluster.start(1);
+        let repeated = cluster.put_as(2, 77, "milk", Context::EMPTY.with_attempt(RequestId(77), number));
+        let context = cluster.reply(repeated).unwrap().as_ref().unwrap().context();
+        cluster.delete_key(2, key(), context);
+        cluster.advance(SHORT);
+        cluster.cut.clear();
+        cluster.advance(LONG);
+        let get = cluster.get(3, Quorum::All);
+        assert_eq!(cluster.values(get).contains(&"milk".into()), returns);
+    }
+}
+
+#[test]
+fn attempts_are_numbered_only_when_all_members_know_the_rule() {
+    let mut cluster = TestCluster::new(3);
+    for (request, announces) in [(77, false), (78, true)] {
+        cluster.announces_features = announces;
+        cluster.restart(3);
+        cluster.advance(LONG);
+        let put = cluster.put_as(1, request, "milk", Context::EMPTY.with_attempt(RequestId(request), 1));
+        let context = cluster.reply(put).unwrap().as_ref().unwrap().context();
+        assert_eq!(context.0.attempt_of(RequestId(request)), u64::from(announces));
+    }
+}
+
+#[test]
+fn a_busy_node_still_knows_a_request_when_its_client_repeats_it() {
+    let mut cluster = TestCluster::new(3);
+    let first = cluster.put_as(1, 1 << 64, "milk", Context::EMPTY);
+    cluster.delete_key(1, key(), cluster.reply(first).unwrap().as_ref().unwrap().context());
+    for other in 0..4_200_u32 {
+        cluster.delete_key(1, Key::new(b"other", &other.to_le_bytes()), Context::EMPTY);
+    }
+    for node in [1, 2] {
+        cluster.put_as(node, 1 << 64, "milk", Context::EMPTY);
+        assert_eq!(cluster.disk(node).0, ["deleted"]);
+    }
+}
+
+#[test]
+fn a_write_that_still_waits_for_the_disk_when_its_time_is_up_is_cancelled() {
+    let mut cluster = TestCluster::new(3);
+    (cluster.hung, cluster.can_cancel, cluster.timeout) = ([1].into(), false, Some(SHORT));
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.advance(2 * SHORT);
+    assert_eq!(cluster.count_events(|event| matches!(event, Event::StoreStalled { .. })), 1);
+}

@@ -1,0 +1,88 @@
+//! Tests gets for which too few homes can be reached.
+
+use std::time::Duration;
+
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::version::Context;
+use cartwheel_core::{Condition, Quorum, ReadOptions, WriteOptions};
+
+use crate::LONG;
+use crate::lab::TestCluster;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Returns a cluster in which only the homes n1, n2 and n3 have the key, and the nodes `cut` are cut off.
+fn cluster_without(cut: &[u64]) -> TestCluster {
+    let mut cluster = TestCluster::new(5);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.cut.extend(cut);
+    cluster
+}
+
+#[test]
+fn a_fallback_fills_the_quorum_of_the_last_home_and_at_once_when_the_others_are_known_to_be_away() {
+    let mut cluster = cluster_without(&[2, 3]);
+    let first = cluster.get(5, Quorum::Default);
+    cluster.advance(SECOND);
+    assert_eq!(cluster.values(first), ["milk"]);
+    cluster.advance(LONG);
+    let later = cluster.get_with(5, ReadOptions { pr: Some(Quorum::One), ..ReadOptions::default() });
+    assert_eq!(cluster.values(later), ["milk"]);
+}
+
+#[test]
+fn empty_fallbacks_prove_nothing_alone_or_beside_a_home_that_has_lost_its_disk() {
+    let mut without_disk = cluster_without(&[2, 3]);
+    without_disk.lose_disk(1);
+    for mut cluster in [cluster_without(&[1, 2, 3]), without_disk] {
+        cluster.advance(LONG);
+        let get = cluster.get(5, Quorum::Default);
+        cluster.advance(LONG);
+        assert!(cluster.reply(get).unwrap().is_err());
+    }
+}
+
+#[test]
+fn requests_that_demand_more_are_not_filled() {
+    let mut cluster = TestCluster::new(5);
+    cluster.cut.extend([2, 3]);
+    let calls = [
+        cluster.get(1, Quorum::Default),
+        cluster.get_with(1, ReadOptions { pr: Some(Quorum::Count(2)), ..ReadOptions::default() }),
+        cluster.get_with(1, ReadOptions { sloppy: false, ..ReadOptions::default() }),
+        cluster.get_with(1, ReadOptions { notfound_ok: Some(false), ..ReadOptions::default() }),
+        cluster.put_with(
+            1,
+            "milk",
+            WriteOptions { condition: Some(Condition::NoneMatch), ..WriteOptions::default() },
+        ),
+    ];
+    cluster.advance(LONG);
+    assert_eq!(calls.map(|call| cluster.reply(call).unwrap().is_ok()), [true, false, false, false, false]);
+}
+
+#[test]
+fn a_get_waits_for_homes_that_are_slow_but_answer_pings() {
+    let mut cluster = cluster_without(&[]);
+    cluster.wipe(1);
+    cluster.is_delayed = |from, _, message| match message {
+        Message::Replica(ReplicaMessage::ReadReply { .. }) => from <= 3,
+        message => matches!(message, Message::AntiEntropy(_)),
+    };
+    let get = cluster.get(1, Quorum::Default);
+    cluster.advance(2 * SECOND);
+    cluster.end_delays();
+    assert_eq!(cluster.values(get), ["milk"]);
+}
+
+#[test]
+fn a_get_waits_for_distant_homes_although_they_are_suspected_between_their_messages() {
+    let mut cluster = TestCluster::new(3);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.is_delayed = |_, _, _| true;
+    let get = cluster.get(1, Quorum::Default);
+    cluster.advance(2 * SECOND);
+    assert_eq!(cluster.status(1).suspected().len(), 2);
+    cluster.end_delays();
+    assert_eq!(cluster.values(get), ["milk"]);
+}

@@ -1,0 +1,43 @@
+//! Tests that a cluster on slow disks serves what it can, and that an overload ends with its cause.
+
+use std::ops::Range;
+
+use cartwheel_sim::Scenario;
+use cartwheel_sim::scenario::Span;
+
+use crate::lab::with_rows;
+
+const STALL: &str = include_str!("../../../../sim-scenarios/faults/stall-under-load.toml");
+
+/// Five disks that take 4 ms for each of the three accesses of a request cannot serve more in a second.
+const CAPACITY: usize = 416;
+
+/// Returns the outcome and the latency of each request that has ended within `seconds`.
+fn outcomes(scenario: &Scenario, seconds: &Range<u64>) -> Vec<(&'static str, u64)> {
+    let (_, rows) = with_rows(scenario, |row| {
+        seconds.contains(&(row.end_us / 1_000_000)).then_some((row.outcome, row.latency_us))
+    });
+    rows.into_iter().flatten().collect()
+}
+
+#[test]
+fn all_requests_succeed_again_soon_after_a_stall() {
+    let rows = outcomes(&STALL.parse().unwrap(), &(15..20));
+    assert!(rows.len() > 1_000 && rows.iter().all(|(outcome, _)| *outcome == "ok"), "{rows:?}");
+}
+
+#[test]
+fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quickly() {
+    let mut scenario: Scenario =
+        STALL.replace("rate = 267", &format!("rate = {}", 2 * CAPACITY)).parse().unwrap();
+    (scenario.duration, scenario.fault) = (Span::from_ms(10_000), Vec::new());
+    let rows = outcomes(&scenario, &(5..10));
+    let served = rows.iter().filter(|(outcome, _)| *outcome == "ok").count();
+    let refused = rows.iter().filter(|(outcome, us)| *outcome == "overloaded" && *us < 50_000).count();
+    assert!(served / 5 >= CAPACITY * 8 / 10, "{served} served");
+    assert!(
+        refused >= (rows.len() - served) * 95 / 100,
+        "{served} served and {refused} refused of {}",
+        rows.len()
+    );
+}
