@@ -68,6 +68,7 @@ ci-full $CARGO_INCREMENTAL="0":
     cargo run --release --locked -- fuzz --seeds 1500..20000
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 ci/test.sh --test store -- crash_images a_flipped_bit
+    ci/one-fault.sh
     ci/wasm.sh
     ci/prometheus.sh
     conformance/run.sh
@@ -97,6 +98,10 @@ mutants *options:
 # Run scenarios on real nodes, with their full duration. `just real whole OLD_BINARY` upgrades from another build.
 real *options='whole':
     ci/real-cluster.sh {{options}}
+
+# Give five real nodes 30 single faults under the load of both clients. `just one-fault OLD_BINARY` begins with a rolling upgrade.
+one-fault *old_binary:
+    ci/one-fault.sh {{old_binary}}
 
 # Fuzz a decoder: hello, peer_frames, message, http, pb, cluster or security_file. Needs `cargo install cargo-fuzz`.
 fuzz-bytes target="message" seconds="60":

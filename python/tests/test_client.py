@@ -26,6 +26,7 @@ def objects(client):
     client.put("b", key, "text", w="all")
     found = client.get("b", key, r=3)
     assert sorted(found.values) == [binary, b"text"]
+    assert (found.homes, nothing.homes) == (3, 2)
     [content] = [it for it in found.contents if it.value == binary]
     assert (content.meta, content.indexes) == ({"colour": "grün"}, {"n_int": [1, 20], "t_bin": ["x y"]})
     with pytest.raises(cartwheel.Siblings):
@@ -49,6 +50,7 @@ def data_types(client):
     for _ in range(3):
         counter.increment(-5, request_id=request_id)
     assert counter.fetch() == -5
+    assert counter.homes == 2
     cart = client.set("b", "k", bucket_type="sets")
     with pytest.raises(cartwheel.NotPresent):
         cart.remove("tea")
@@ -149,6 +151,30 @@ def test_a_dead_node_is_passed_over_and_a_silent_one_leaves_a_write_in_doubt(clu
         for _ in range(2):
             client.put("b", "doubt", "x", request_id=caught.value.request_id)
         assert client.get("b", "doubt").values == [b"x"]
+
+
+def test_a_paused_node_holds_a_simulated_client_up_once(tmp_path: Path) -> None:
+    class Writer(cartwheel.App):
+        client_options = {"attempt_timeout": 1}
+        waits = 0
+
+        @cartwheel.visit
+        def write(self, v: cartwheel.Visit) -> None:
+            began = v.now
+            v.client.put("b", f"k{v.id}", "v")
+            self.waits += v.now - began >= 1
+
+        def check(self, v: cartwheel.Visit) -> None:
+            assert self.waits == 1
+
+    scenario = {
+        **QUIET,
+        "duration": "12s",
+        "cluster": {"nodes": 3},
+        "workload": {"cart": {"clients": 1, "carts": 1, "rate": 10}},
+        "fault": [{"pause": {"at": "2s", "node": 3, "lasts": "8s"}}],
+    }
+    cartwheel.fuzz(Writer, scenario, seeds=2, failures=tmp_path)
 
 
 def test_threads_share_a_client(client):

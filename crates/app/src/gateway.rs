@@ -12,8 +12,10 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use cartwheel_core::Key;
 use cartwheel_core::id::CallId;
 use cartwheel_riak::props::OwnerProps;
+use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 use self::node::{Answered, Question, SimulatedNode};
@@ -36,7 +38,7 @@ struct Served {
     questions: Rc<SimulatedNode>,
     steps: Pin<Box<dyn Future<Output = Reply>>>,
     /// The last step for a key.
-    call: Option<CallId>,
+    call: Option<(CallId, Key)>,
     has_reached_node: bool,
 }
 
@@ -76,8 +78,8 @@ impl Gateway {
     /// Returns whether the request was still running.
     pub fn abandon(&mut self, cluster: &mut Cluster<'_, '_>, story: &mut Story, ticket: Ticket) -> bool {
         let served = self.requests.remove(&ticket);
-        if let Some(call) = served.as_ref().and_then(|served| served.call) {
-            cluster.abandon(call);
+        if let Some((call, _)) = served.as_ref().and_then(|served| served.call.as_ref()) {
+            cluster.abandon(*call);
         }
         story.end_request(ticket, || "no response in time".into());
         self.on_their_way.remove(&ticket).is_some() || served.is_some()
@@ -99,7 +101,16 @@ impl Gateway {
             AppInput::Executed(ticket, result) => {
                 story.end_execution(ticket, &result);
                 match result {
-                    Ok(answer) => (ticket, Answered::Executed(Ok(answer))),
+                    Ok(answer) => {
+                        let served = self.requests.get(&ticket)?;
+                        let (_, key) = served.call.as_ref()?;
+                        // The node may have stopped while its response was on the way.
+                        let status = std::iter::once(served.node)
+                            .chain(0..self.n.into())
+                            .find_map(|node| cluster.status(node));
+                        let homes = status.map_or(0, |status| status.homes_among(key, &answer.by));
+                        (ticket, Answered::Executed(Ok(serve::Reply { answer, homes })))
+                    }
                     Err(AttemptFailure::Error(error)) => (ticket, Answered::Executed(Err(error))),
                     Err(failure) => {
                         let served = self.requests.remove(&ticket)?;
@@ -139,9 +150,11 @@ impl Gateway {
                 Poll::Pending => served.questions.take_question(),
             };
             match question {
-                Question::Execute { request, key, op, timeout } => {
+                Question::Execute(Step { request, key, op, timeout, is_get_for_write }) => {
                     story.begin_execution(cluster.now_ns(), (ticket, client, node), (request, &key, &op));
-                    served.call = Some(cluster.execute(ticket, (client, node), (request, key, op), timeout));
+                    let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
+                    let call = execute(cluster, ticket, (client, node), (request, key.clone(), op), timeout);
+                    served.call = Some((call, key));
                 }
                 Question::Props(owner) if let Some(status) = cluster.status(node) => {
                     let props = status

@@ -77,7 +77,8 @@ impl Story {
             ClientOp::Merge { .. } => format!("imports {key}"),
             ClientOp::Put { value: Value::Tombstone, .. } => format!("deletes {key}"),
             ClientOp::Put { value, context, .. } => {
-                let blindly = if *context == Context::EMPTY { " without a context" } else { "" };
+                let blindly =
+                    if context.without_attempt(id) == Context::EMPTY { " without a context" } else { "" };
                 format!("writes {} to {key}{blindly}", value_in_words(value))
             }
             ClientOp::Update { op, .. } => format!("changes {key} by {}", operation_in_words(op, None)),

@@ -169,3 +169,23 @@ fn a_visit_that_never_succeeds_does_not_pass() {
         "{story}"
     );
 }
+
+#[test]
+fn a_filled_get_shows_its_one_home_and_no_delete_rests_on_it() {
+    let app = App::new(|| Cell::new(0))
+        .visit("delete", async |v, filled| {
+            let (bucket, key) = (v.client().bucket("b"), format!("k{}", v.id()));
+            if bucket.get(key.clone()).await?.homes == Some(1) && v.now() < Duration::from_millis(1_400) {
+                filled.update(|count| count + 1);
+                assert!(bucket.delete(key).timeout(Duration::from_millis(500)).await.is_err());
+            }
+            Ok(())
+        })
+        .finally(async |_, filled| {
+            assert!(filled.get() > 0);
+            Ok(())
+        });
+    let crashes = [3, 4]
+        .map(|node| format!("[[fault]]\ncrash = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
+    fuzz(app, &crashes.concat(), 2).unwrap();
+}

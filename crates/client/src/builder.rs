@@ -61,7 +61,7 @@ impl Builder {
     }
 
     /// Sets the time limit for connecting to a node, including TLS and authentication. After that, the client tries another
-    /// node. The default is 2 s.
+    /// node. A node that has failed must also answer a ping in this time before it is used again. The default is 2 s.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.limits.connect_timeout = timeout;
         self

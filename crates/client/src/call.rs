@@ -12,6 +12,9 @@
 //!   second sibling with the same value.
 //! - Otherwise the client does not repeat the write, and fails with [`Fate::Unknown`]. An example is an increment at
 //!   Riak's nodes, which ignore ids.
+//!
+//! If the client has drawn the id of a put or a delete itself, each attempt says how many earlier ones are in doubt. The nodes
+//! then let it replace those, even if they turn up after the value was deleted.
 
 use std::io;
 use std::sync::Arc;
@@ -34,7 +37,7 @@ use crate::simulation::random_bytes;
 /// [`Instant`].
 const WAIT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
 
-fn deadline_after(limit: Duration) -> Instant {
+pub(crate) fn deadline_after(limit: Duration) -> Instant {
     Instant::now() + limit.min(WAIT_MAX)
 }
 
@@ -49,8 +52,19 @@ pub(crate) enum RetryPolicy {
     Never,
 }
 
+/// Encodes a request for the attempt that follows so many in doubt.
+type Repetition = Box<dyn Fn(u32) -> Bytes + Send + Sync>;
+
+fn encode(message: &impl CodedMessage) -> Bytes {
+    let mut frame = BytesMut::new();
+    frame::put(&mut frame, message);
+    frame.freeze()
+}
+
 pub(crate) struct Call {
     frame: Bytes,
+    /// `None`: all attempts are the same.
+    repetition: Option<Repetition>,
     retry: RetryPolicy,
     /// The time limit for all attempts together. `None`: the client's default applies.
     timeout: Option<Duration>,
@@ -58,13 +72,23 @@ pub(crate) struct Call {
 
 impl Call {
     pub fn new<M: CodedMessage>(message: &M, retry: RetryPolicy, timeout: Option<Duration>) -> Self {
-        let mut frame = BytesMut::new();
-        frame::put(&mut frame, message);
-        Self { frame: frame.freeze(), retry, timeout }
+        Self { frame: encode(message), repetition: None, retry, timeout }
+    }
+
+    /// Numbers the attempts. No other write may have the id of this one, because a numbered attempt would replace it.
+    pub fn number_attempts<M: CodedMessage>(&mut self, message: impl Fn(u32) -> M + Send + Sync + 'static) {
+        self.repetition = Some(Box::new(move |in_doubt| encode(&message(in_doubt))));
+    }
+
+    fn frame(&self, in_doubt: u32) -> Bytes {
+        match &self.repetition {
+            Some(repetition) if in_doubt > 0 => repetition(in_doubt),
+            _ => self.frame.clone(),
+        }
     }
 
     pub fn without_body(code: u8) -> Self {
-        Self { frame: encode_empty(code).freeze(), retry: RetryPolicy::Read, timeout: None }
+        Self { frame: encode_empty(code).freeze(), repetition: None, retry: RetryPolicy::Read, timeout: None }
     }
 
     /// Returns what is known about the data if an attempt was sent and no response came.
@@ -93,18 +117,18 @@ impl ClientInner {
         let limit = call.timeout.unwrap_or(self.limits.timeout);
         let deadline = deadline_after(limit);
         let mut pinned_node: Option<usize> = None;
-        let (mut may_be_done, mut attempt, mut last_node) = (false, 0, None);
+        let (mut in_doubt, mut attempt, mut last_node) = (0, 0, None);
         loop {
             attempt += 1;
             let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));
             last_node = Some(index);
-            let result = self.attempt(&self.nodes[index], call, deadline, limit).await;
+            let result = self.attempt(&self.nodes[index], call, in_doubt, deadline, limit).await;
             let (error, kind) = match result {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
             let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
-            may_be_done |= is_in_doubt && call.retry != RetryPolicy::Read;
+            in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
             let must_stay = kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode;
             pinned_node = must_stay.then_some(index);
             let pause = self.pause(attempt);
@@ -115,12 +139,12 @@ impl ClientInner {
             };
             let is_exhausted = attempt >= self.limits.attempts || deadline_after(pause) >= deadline;
             if !can_retry || is_exhausted {
-                return Err(if may_be_done { error.with_unknown_fate() } else { error });
+                return Err(if in_doubt > 0 { error.with_unknown_fate() } else { error });
             }
             // If another node is available, the client tries it without a pause. Otherwise it gives the nodes some time
             // to recover.
             let has_other_node =
-                pinned_node.is_none() && self.nodes.iter().any(|node| node.backoff_left().is_zero());
+                pinned_node.is_none() && self.nodes.iter().any(|node| node.backoff().is_zero());
             if !(has_other_node && attempt < self.nodes.len().try_into().unwrap_or(u32::MAX)) {
                 sleep(pause).await;
             }
@@ -138,6 +162,7 @@ impl ClientInner {
         &self,
         node: &Arc<Node>,
         call: &Call,
+        in_doubt: u32,
         deadline: Instant,
         limit: Duration,
     ) -> Result<(Frame, Lease), Failure> {
@@ -152,7 +177,7 @@ impl ClientInner {
             ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
         })?;
         let sent = async {
-            lease.connection.send(&call.frame).await?;
+            lease.connection.send(&call.frame(in_doubt)).await?;
             lease.connection.receive().await
         };
         match timeout_at(until, sent).await {
@@ -183,16 +208,19 @@ impl ClientInner {
 
     /// Selects the node for the next attempt: the available node with the fewest requests, in turns if several have
     /// equally many. It selects `avoid` only if no other node is available. If no node is available, it selects the one
-    /// that becomes available first.
+    /// that has failed least. The other failed nodes get their pings.
     fn choose_node(&self, avoid: Option<usize>) -> usize {
         let count = self.nodes.len();
         let first = self.selections.fetch_add(1, Ordering::Relaxed) % count;
         let candidates = (0..count).map(|step| (first + step) % count);
         let rank = |index: &usize| {
             let node = &self.nodes[*index];
-            (node.backoff_left(), avoid == Some(*index), node.load())
+            let backoff = node.backoff();
+            (!backoff.is_zero(), avoid == Some(*index), backoff, node.load())
         };
-        candidates.min_by_key(rank).unwrap_or(0)
+        let chosen = candidates.min_by_key(rank).unwrap_or(0);
+        (0..count).filter(|index| *index != chosen).for_each(|index| self.nodes[index].ping_if_due());
+        chosen
     }
 
     /// Returns the pause after an attempt. The pause doubles with each attempt. A random part of it is subtracted, so

@@ -14,6 +14,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_riak::Fill;
 use cartwheel_riak::pb::message::{DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, DtValue};
 
 pub use self::kind::{CounterKind, GSetKind, HllKind, Kind, MapKind, SetKind};
@@ -43,6 +44,7 @@ pub struct DataType<K: Kind> {
     key: Option<Bytes>,
     last_value: Option<K::Value>,
     context: Option<Bytes>,
+    homes: Option<u32>,
     pending: K::Ops,
     /// An update that was sent, but may not have been done. The next [`store`](Self::store) sends it again with the same id
     /// before anything else.
@@ -102,6 +104,7 @@ impl<K: Kind> DataType<K> {
             key,
             last_value: None,
             context: None,
+            homes: None,
             pending: K::Ops::default(),
             unconfirmed: None,
             message: Options::default(),
@@ -118,6 +121,11 @@ impl<K: Kind> DataType<K> {
     /// was read yet, or if the key does not exist.
     pub fn value(&self) -> Option<&K::Value> {
         self.last_value.as_ref()
+    }
+
+    /// Returns how many homes have answered the last [`fetch`](Self::fetch), like [`Object::homes`](crate::Object::homes).
+    pub fn homes(&self) -> Option<u32> {
+        self.homes
     }
 
     /// Returns the pending operations, to add more of them. [`store`](Self::store) sends them.
@@ -160,6 +168,10 @@ impl<K: Kind> DataType<K> {
     ///
     /// It fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has another data type.
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
+        self.read(Fill::Default).await
+    }
+
+    async fn read(&mut self, fill: Fill) -> Result<Option<&K::Value>, Error> {
         let Some(key) = self.key.clone() else { return Ok(None) };
         let message = DtFetchReq {
             bucket: self.bucket.name.clone(),
@@ -168,6 +180,8 @@ impl<K: Kind> DataType<K> {
             r: self.message.r,
             pr: self.message.pr,
             timeout: self.message.timeout,
+            return_homes: Some(true),
+            fill: Some(fill.into()),
             ..DtFetchReq::default()
         };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
@@ -178,6 +192,7 @@ impl<K: Kind> DataType<K> {
             return Err(Error::WrongType(format!("the bucket has data type {kind}, not {wanted:?}")));
         }
         self.context = response.context;
+        self.homes = response.homes;
         self.last_value = response.value.map(K::value);
         Ok(self.last_value.as_ref())
     }
@@ -214,7 +229,7 @@ impl<K: Kind> DataType<K> {
         }
         if let Some(op) = K::op(&self.pending) {
             if K::removes(&self.pending) && self.context.is_none() {
-                self.fetch().await?;
+                self.read(Fill::Never).await?;
             }
             // Nodes that do not remember the ids of writes would count an increment for each attempt, and generate a new key.
             let remembers_ids = self.bucket.client.inner.named_writes;

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_riak::Fill;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{RpbDelReq, RpbGetReq, RpbGetResp};
 use tokio::time::Instant;
@@ -93,7 +94,11 @@ impl Delete {
         // Without a context, each attempt would delete what it finds, including later writes of other clients.
         let retry = if message.vclock.is_some() { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
         message.request_id = bucket.client.write_id(id);
-        bucket.client.request_ack(&Call::new(&message, retry, timeout), code::DEL_RESP).await
+        let mut call = Call::new(&message, retry, timeout);
+        if id.is_none() && message.request_id.is_some() {
+            call.number_attempts(move |earlier| RpbDelReq { attempt: Some(earlier), ..message.clone() });
+        }
+        bucket.client.request_ack(&call, code::DEL_RESP).await
     }
 
     /// Returns `None` if the key has no value.
@@ -109,6 +114,7 @@ impl Delete {
             n_val: delete.n_val,
             timeout: delete.timeout,
             head: Some(true),
+            fill: Some(Fill::Never.into()),
             ..RpbGetReq::default()
         };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use cartwheel_riak::Fill;
 use cartwheel_riak::pb::message::{RpbGetReq, RpbGetResp};
 
 use crate::bucket::Bucket;
@@ -26,6 +27,7 @@ impl Get {
             key,
             // The context of a tombstone is needed to replace it with a new value.
             deletedvclock: Some(true),
+            return_homes: Some(true),
             ..RpbGetReq::default()
         };
         Self { bucket, message, timeout: None }
@@ -64,6 +66,13 @@ impl Get {
         self
     }
 
+    /// Marks a read whose result the caller changes and writes back. In a bucket that keeps only one value, that write would
+    /// discard a value that the read has missed. So there, fallbacks without the key do not fill the quorum.
+    pub fn for_update(mut self) -> Self {
+        self.message.set_fill(Fill::WithSiblings);
+        self
+    }
+
     /// Sends the request. Awaiting the request does the same.
     ///
     /// # Errors
@@ -75,6 +84,7 @@ impl Get {
         let response: RpbGetResp =
             bucket.client.request(&Call::new(&message, RetryPolicy::Read, timeout)).await?;
         let mut object = Object::new(response.content, response.vclock);
+        object.homes = response.homes;
         if response.unchanged == Some(true) {
             object.is_unchanged = true;
             object.context = object.context.or(known_context.map(Context));

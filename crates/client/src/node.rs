@@ -4,16 +4,18 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cartwheel_riak::pb::code;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::builder::Limits;
-use crate::connection::{ConnectError, Connection, Credentials};
+use crate::call::deadline_after;
+use crate::connection::{ConnectError, Connection, Credentials, encode_empty};
 
 #[cfg(test)]
 mod tests;
 
-/// The time for which the client avoids a node after a failure. It starts at the minimum, and doubles with each further failure
+/// The time between the failure of a node and its next ping. It starts at the minimum, and doubles with each further failure
 /// up to the maximum.
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
@@ -34,8 +36,8 @@ pub(crate) struct Node {
 struct State {
     /// Unused connections with the time of their last use. The most recently used one is last.
     idle: Vec<(Connection, Instant)>,
-    /// The client avoids this node until this time, unless no other node is available.
-    avoided_until: Option<Instant>,
+    /// `None`: the node is available. Otherwise, it has not responded since its last failure.
+    ping_at: Option<Instant>,
     backoff: Duration,
 }
 
@@ -109,16 +111,41 @@ impl Node {
         self.requests.load(Ordering::Relaxed)
     }
 
-    pub fn backoff_left(&self) -> Duration {
-        let until = self.state().avoided_until;
-        until.map(|until| until.saturating_duration_since(Instant::now())).unwrap_or_default()
+    /// Returns zero if the node is available.
+    pub fn backoff(&self) -> Duration {
+        self.state().backoff
     }
 
-    /// The client then avoids this node for a while.
+    /// Pings a failed node in a task of its own, so that no request waits for it.
+    pub fn ping_if_due(self: &Arc<Self>) {
+        let mut state = self.state();
+        if state.ping_at.is_some_and(|at| at <= Instant::now()) {
+            // The task may be dropped with its runtime, so the next ping does not depend on its end.
+            state.ping_at =
+                Some(deadline_after(self.limits.connect_timeout.saturating_mul(2).min(BACKOFF_MAX)));
+            drop(state);
+            tokio::spawn(Arc::clone(self).ping());
+        }
+    }
+
+    async fn ping(self: Arc<Self>) {
+        let limit = self.limits.connect_timeout.min(self.limits.attempt_timeout);
+        let Ok(mut lease) = self.lease(deadline_after(limit)).await else { return };
+        let response = async {
+            lease.connection.send(&encode_empty(code::PING_REQ)).await?;
+            lease.connection.receive().await
+        };
+        match timeout(limit, response).await {
+            Ok(Ok(_)) => lease.release(),
+            _ => self.mark_failed(),
+        }
+    }
+
+    /// The client then avoids this node until it responds again.
     pub fn mark_failed(&self) {
         let mut state = self.state();
         state.backoff = (state.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-        state.avoided_until = Some(Instant::now() + state.backoff);
+        state.ping_at = Some(Instant::now() + state.backoff);
         // The unused connections lead to the same node, so they are probably broken too.
         state.idle.clear();
     }
@@ -142,7 +169,7 @@ impl Lease {
     pub fn release(self) {
         let Self { connection, node, .. } = self;
         let mut state = node.state();
-        (state.avoided_until, state.backoff) = (None, Duration::ZERO);
+        (state.ping_at, state.backoff) = (None, Duration::ZERO);
         state.idle.push((connection, Instant::now()));
     }
 }

@@ -12,7 +12,7 @@ use crate::error::Error;
 pub struct Context(pub Bytes);
 
 /// The siblings of a key, and the context that is needed to replace them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Eq)]
 #[non_exhaustive]
 pub struct Object {
     /// The current versions, including tombstones. The list is empty if the nodes have no version of the key. There are
@@ -23,12 +23,23 @@ pub struct Object {
     /// This is true if the key still has the versions that [`if_modified`](crate::Get::if_modified) was given. There
     /// are no siblings then.
     pub is_unchanged: bool,
+    /// The number of the key's homes among the nodes whose replies met the quorum of a get. If it is below R, fallbacks took the
+    /// place of homes, and the object may be stale. `None`: the node does not say, or a write has returned the object.
+    pub homes: Option<u32>,
+}
+
+/// Two objects are equal whichever nodes have answered.
+impl PartialEq for Object {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { siblings, context, is_unchanged, homes: _ } = self;
+        (siblings, context, is_unchanged) == (&other.siblings, &other.context, &other.is_unchanged)
+    }
 }
 
 impl Object {
     pub(crate) fn new(content: Vec<cartwheel_riak::pb::message::RpbContent>, vclock: Option<Bytes>) -> Self {
         let siblings = content.into_iter().map(Content).collect();
-        Self { siblings, context: vclock.map(Context), is_unchanged: false }
+        Self { siblings, context: vclock.map(Context), is_unchanged: false, homes: None }
     }
 
     /// Checks whether the key has a value: at least one sibling that is not a tombstone.

@@ -110,10 +110,15 @@ impl Put {
             _ => RetryPolicy::PreferSameNode,
         };
         message.request_id = bucket.client.write_id(id);
-        let response: RpbPutResp = bucket.client.request(&Call::new(&message, retry, timeout)).await?;
         let returns_object = [message.return_body, message.return_head].contains(&Some(true));
+        let key = message.key.clone();
+        let mut call = Call::new(&message, retry, timeout);
+        if id.is_none() && message.request_id.is_some() {
+            call.number_attempts(move |earlier| RpbPutReq { attempt: Some(earlier), ..message.clone() });
+        }
+        let response: RpbPutResp = bucket.client.request(&call).await?;
         Ok(PutResponse {
-            key: response.key.or(message.key).unwrap_or_default(),
+            key: response.key.or(key).unwrap_or_default(),
             object: returns_object.then(|| Object::new(response.content, response.vclock)),
         })
     }

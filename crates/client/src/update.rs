@@ -30,7 +30,7 @@ impl Bucket {
         C: Into<Content>,
     {
         let key = key.into();
-        let object = self.get(key.clone()).await?;
+        let object = self.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
         self.put(key, content).context(object.context).return_body(true).await
     }
@@ -77,7 +77,7 @@ impl Bucket {
         F: FnOnce(Vec<T>) -> T,
     {
         let key = key.into();
-        let object = self.get(key.clone()).await?;
+        let object = self.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
         self.put_json(key, &value)?.context(object.context).await?;
         Ok(value)

@@ -367,7 +367,7 @@ impl Answer {
 pub enum ClientError {
     /// Nothing was done.
     Invalid(InvalidRequest),
-    /// This node has too many requests in flight. Nothing was done.
+    /// This node has too many requests in flight. With a `limit` of 0, the request has waited too long. Nothing was done.
     Overloaded { limit: u32 },
     /// `got` nodes may have stored the put, and more may follow.
     Timeout { needed: u8, got: u8 },
@@ -410,6 +410,9 @@ impl fmt::Display for ClientError {
             }
             Self::Invalid(InvalidRequest::OneValue) => {
                 write!(f, "data types need a bucket that keeps siblings; nothing was done")
+            }
+            Self::Overloaded { limit: 0 } => {
+                write!(f, "overloaded: the request has waited too long; nothing was done")
             }
             Self::Overloaded { limit } => {
                 write!(f, "overloaded: {limit} requests in flight; nothing was done")

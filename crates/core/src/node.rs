@@ -198,6 +198,13 @@ impl<'a> Status<'a> {
         self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
     }
 
+    /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by).
+    pub fn homes_among(&self, key: &Key, nodes: &[NodeId]) -> u8 {
+        let n = self.effective_props_of_key(key).n.min(self.cluster().homes_per_get());
+        let list = self.cluster().ring.preference_list(key.token(), n);
+        list.homes().iter().map(|home| u8::from(nodes.contains(home))).sum()
+    }
+
     /// Returns why this node has just sent a read or a write with the number `op` to a replica.
     pub fn purpose_of(&self, op: crate::id::OpId) -> crate::Purpose {
         self.node.env.peer_requests.purpose(op)

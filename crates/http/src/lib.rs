@@ -11,12 +11,15 @@ use http::header::{CONTENT_TYPE, HOST};
 use http::request::Builder;
 use http::{Request, Response};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper::client::conn::http1::{SendRequest, handshake};
+use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 pub use versions::{Version, versions};
+
+/// A node takes a value with 1,000 headers, and adds some of its own when it returns it.
+const HEADERS_MAX: usize = 1_100;
 
 /// Can send several requests to a node, one after the other.
 pub struct Connection(SendRequest<Full<Bytes>>);
@@ -33,7 +36,8 @@ pub enum Error {
 
 impl Connection {
     pub async fn new(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Self, Error> {
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.map_err(Error::NoResponse)?;
+        let handshake = http1::Builder::new().max_headers(HEADERS_MAX).handshake(TokioIo::new(stream));
+        let (sender, connection) = handshake.await.map_err(Error::NoResponse)?;
         // The task ends with the connection. If it fails, the request fails too.
         tokio::spawn(connection);
         Ok(Self(sender))

@@ -91,7 +91,7 @@ fn respond(Frame { code, body }: Frame, traffic: &mut Traffic, mode: MockMode, o
         (code::GET_REQ, _) => {
             let version = traffic.keys.get(&RpbGetReq::decode(body).expect("a get").key);
             let content = version.map(|_| RpbContent::default()).into_iter().collect();
-            frame::put(out, &RpbGetResp { content, vclock: version.map(context), unchanged: None });
+            frame::put(out, &RpbGetResp { content, vclock: version.map(context), ..RpbGetResp::default() });
         }
         (code::PUT_REQ, _) => {
             let put = RpbPutReq::decode(body).expect("a put");

@@ -7,4 +7,5 @@ mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;
 pub(crate) mod port;
+pub(crate) mod socket;
 pub(crate) mod write_timeout;

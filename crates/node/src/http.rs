@@ -27,7 +27,6 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use self::half_closed::HalfClosedStream;
@@ -35,6 +34,7 @@ use crate::admin::cluster::AdminError;
 use crate::clients::api::{ClientApi, new_request_id};
 use crate::clients::connection::ClientConnection;
 use crate::clients::linger::discard_input;
+use crate::clients::socket::ClientSocket;
 use crate::clients::write_timeout::{WriteTimeout, WriteTimeoutStream};
 use crate::connection_limiter::{ConnectionState, EVICTED};
 use crate::runtime;
@@ -88,7 +88,7 @@ impl From<Denial> for RequestFailure {
     }
 }
 
-pub(crate) async fn serve(stream: TcpStream, mut client: ClientConnection, tls: &Transport) {
+pub(crate) async fn serve(stream: ClientSocket, mut client: ClientConnection, tls: &Transport) {
     match client.start_tls(tls, stream).await {
         Ok(stream) => serve_connection(stream, client).await,
         Err(end) => client.log_end(&end),
@@ -130,12 +130,12 @@ async fn serve_requests(
 ) -> Option<hyper::Result<()>> {
     let service = service_fn(|request: Request<Incoming>| {
         let client = Arc::clone(client);
+        // A connection without an accepted request stays pending, and can be evicted, until its client has proven
+        // its identity. Any other must be busy before hyper reads on, and finds that the client has closed its side.
+        if client.permit.state() != ConnectionState::Pending {
+            client.permit.set_state(ConnectionState::Busy);
+        }
         async move {
-            // A connection without an accepted request stays pending, and can be evicted, until its client has proven
-            // its identity.
-            if client.permit.state() != ConnectionState::Pending {
-                client.permit.set_state(ConnectionState::Busy);
-            }
             let (response, state) = client.api.handle_request(request, &client).await;
             let response = header_names::spell(response.into_http(&client.permit, state));
             Ok::<http::Response<ResponseBody>, Infallible>(response)
@@ -198,7 +198,7 @@ impl ClientApi {
             Err(denial) => return (self.deny(origin, &denial).into(), ConnectionState::Pending),
         };
         permit.set_state(ConnectionState::Busy);
-        let response = match self.run_request(head, body, &principal, origin).await {
+        let response = match self.run_request(head, body, &principal, client).await {
             Ok(response) => response,
             Err(RequestFailure::Refused(response)) => (*response).into(),
             Err(RequestFailure::Denied(denial)) => self.deny(origin, &denial).into(),
@@ -218,11 +218,12 @@ impl ClientApi {
         head: &Parts,
         body: &mut RequestBody,
         principal: &Principal,
-        origin: &Origin,
+        client: &ClientConnection,
     ) -> Result<ApiResponse, RequestFailure> {
+        let origin = &client.origin;
         web_pages::check(head, &origin.proof, &self.web_origins)?;
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/data/") {
-            return Ok(self.handle_data_request((head, path), body, principal, origin).await?.into());
+            return Ok(client.handle_data_request((head, path), body, principal).await?.into());
         }
         if let Some(path) = head.uri.path().strip_prefix("/cartwheel/") {
             principal.authorize(&Access::to(Action::Administer))?;
@@ -241,15 +242,15 @@ impl ClientApi {
         let response = match call {
             Call::Ping => pong(),
             Call::Resources(resources) => resources.render(),
-            Call::Get(get) => serve::get(self, id, &get).await,
-            Call::Delete(delete) => serve::delete(self, id, &delete).await?,
-            Call::DataType(call) => serve::data_type(self, id, &call, self.bodies.read_json(body)).await?,
+            Call::Get(get) => serve::get(client, id, &get).await,
+            Call::Delete(delete) => serve::delete(client, id, &delete).await?,
+            Call::DataType(call) => serve::data_type(client, id, &call, self.bodies.read_json(body)).await?,
             Call::Props(props) => self.props(&props, body).await?,
             Call::List(list) => return self.list(list, reauthorization()).await,
             Call::Index(index) => return self.index(*index, reauthorization()).await,
             Call::Put(put) => {
                 let body = self.bodies.read(body).await?;
-                serve::put(self, id, &put, body.bytes.clone()).await?
+                serve::put(client, id, &put, body.bytes.clone()).await?
             }
         };
         Ok(response.into())

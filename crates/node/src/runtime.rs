@@ -19,7 +19,7 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel_core::time::{Instant, Now, WallTime};
 
-pub(crate) use machine::{JoinSet, blocking, keep_alive, peek, start_store, unique};
+pub(crate) use machine::{JoinSet, blocking, has_input_ended, keep_alive, peek, start_store, unique};
 
 /// The monotonic time counts from the start of this node.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +34,10 @@ impl Clock {
 
     pub fn now(&self) -> Now {
         Now { monotonic: self.monotonic(tokio::time::Instant::now()), wall: WallTime(unix_micros()) }
+    }
+
+    pub fn instant(&self, at: Instant) -> tokio::time::Instant {
+        self.epoch + at.since(Instant::default())
     }
 
     pub fn monotonic(&self, at: tokio::time::Instant) -> Instant {
@@ -57,7 +61,7 @@ impl Alarm {
         if let Some(at) = at
             && self.timer.as_ref().is_none_or(|(set, _)| at < *set)
         {
-            let deadline = self.clock.epoch + at.since(Instant::default());
+            let deadline = self.clock.instant(at);
             self.timer = Some((at, Box::pin(tokio::time::sleep_until(deadline))));
         }
         match &mut self.timer {

@@ -8,6 +8,7 @@ mod inquiries;
 mod listings;
 mod own_props;
 mod plans;
+mod standstill;
 mod types;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -16,17 +17,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::id::{CallId, NodeId, RequestId};
+use cartwheel_core::id::{CallId, NodeId};
 use cartwheel_core::membership::{Metadata, NotReadyReason};
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::time::{Instant, Now};
-use cartwheel_core::{
-    Answer, ClientError, ClientOp, ClientRequest, Event, Input, Key, Node, NodeInput, Outbox, Output,
-};
+use cartwheel_core::{ClientError, ClientRequest, Event, Input, Key, Node, NodeInput, Outbox, Output};
 use cartwheel_riak::pb::message::RpbBucketKeyPreflistItem;
 use cartwheel_riak::props::{Owner, OwnerProps};
+use cartwheel_riak::serve::{Reply, Step};
 use cartwheel_store::StoreHandle;
 use tokio::sync::{mpsc, oneshot};
 
@@ -38,6 +38,7 @@ use crate::admin::replicas::KeyPlace;
 use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::admin::types::TypeReport;
 use crate::clients::current_n::CurrentN;
+use crate::clients::socket::SocketView;
 use crate::lifecycle::start::RunError;
 use crate::lifecycle::stop::StopSignal;
 use crate::metrics::counters::CounterHistory;
@@ -54,6 +55,7 @@ use crate::security::SharedPolicy;
 
 pub(crate) use admin::{AdminCall, AdminSender, OperatorOp};
 pub(crate) use listings::{ListingCall, PartSender};
+pub(crate) use standstill::Standstills;
 
 /// The maximum number of inputs that the server takes from one channel before it turns to the others.
 const BATCH_MAX: usize = 256;
@@ -64,14 +66,14 @@ pub(crate) const MESSAGES_MAX: usize = 4096;
 /// The maximum time that a stopping node waits for its running requests and storage operations.
 const DRAIN_MAX: Duration = Duration::from_secs(3);
 
+type ReplySender = oneshot::Sender<Result<Reply, ClientError>>;
+
 #[derive(Debug)]
 pub(crate) struct ClientCall {
-    pub request: RequestId,
-    pub key: Key,
-    pub op: ClientOp,
-    pub timeout: Option<Duration>,
+    pub step: Step,
+    pub socket: SocketView,
     pub received_at: tokio::time::Instant,
-    pub answer: oneshot::Sender<Result<Answer, ClientError>>,
+    pub answer: ReplySender,
 }
 
 impl ClientCall {
@@ -124,7 +126,8 @@ pub(crate) struct Server {
     pub events: EventLog,
     pub flight: Flight,
     pub slow: SlowRequests,
-    pub calls: BTreeMap<CallId, oneshot::Sender<Result<Answer, ClientError>>>,
+    pub calls: BTreeMap<CallId, (Key, ReplySender)>,
+    pub standstills: Standstills,
     pub admin_calls: BTreeMap<CallId, AdminCall>,
     pub listings: BTreeMap<CallId, PartSender>,
     pub next_call: u64,
@@ -170,7 +173,10 @@ impl Server {
             if drained_by.is_some_and(|at| self.is_drained(at)) {
                 return Ok(self.store);
             }
-            let wake = [self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
+            self.standstills.note_running(self.clock.instant(self.now.monotonic));
+            let pulse = Some(self.now.monotonic + standstill::PULSE);
+            let wake =
+                [pulse, self.node.next_timeout(), self.flight.due(), drained_by].into_iter().flatten().min();
             let mut node_request = None;
             tokio::select! {
                 _ = inputs.completions.recv_many(&mut completions, BATCH_MAX) => {}
@@ -263,18 +269,28 @@ impl Server {
         CallId(self.next_call)
     }
 
-    fn on_client_call(&mut self, client_call: ClientCall) {
-        if client_call.answer.is_closed() {
+    fn on_client_call(&mut self, ClientCall { step, socket, received_at, answer }: ClientCall) {
+        if answer.is_closed() {
             return;
         }
+        // The node may have stood still since the round began.
+        let Some(step) = self.standstills.admit(step, &socket, received_at, tokio::time::Instant::now())
+        else {
+            return drop(answer.send(Err(ClientError::Overloaded { limit: 0 })));
+        };
+        let Step { request, key, op, timeout, is_get_for_write } = step;
         let call = self.next_call();
-        self.calls.insert(call, client_call.answer);
-        let ClientCall { request, key, op, timeout, received_at, .. } = client_call;
+        self.calls.insert(call, (key.clone(), answer));
         if self.slow.is_on() {
             let received_at = self.clock.monotonic(received_at);
             self.slow.traces.begin(call, Operation::of(&op), key.clone(), received_at, self.now.monotonic);
         }
-        self.input(Input::Client(ClientRequest { call, request, key, op, timeout }));
+        let request = ClientRequest { call, request, key, op, timeout };
+        self.input(if is_get_for_write {
+            NodeInput::GetForWrite(request)
+        } else {
+            Input::Client(request).into()
+        });
     }
 
     fn input(&mut self, input: impl Into<NodeInput>) {
@@ -308,9 +324,13 @@ impl Server {
                         let outcome = outcome(trace.operation, &reply.result);
                         self.slow.on_end(&trace, outcome, self.now, |node| self.peers.name(node));
                     }
-                    if let Some(answer) = self.calls.remove(&reply.call) {
+                    if let Some((key, client)) = self.calls.remove(&reply.call) {
+                        let status = self.node.status();
+                        let result = reply
+                            .result
+                            .map(|answer| Reply { homes: status.homes_among(&key, &answer.by), answer });
                         // The client may have disconnected.
-                        drop(answer.send(reply.result));
+                        drop(client.send(result));
                     }
                 }
                 Output::AdminReply(reply) => self.on_admin_reply(reply),

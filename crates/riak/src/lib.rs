@@ -14,6 +14,7 @@
 pub mod content;
 mod datatype;
 mod estimate;
+mod fill;
 pub mod http;
 pub mod index;
 mod index_entry;
@@ -24,4 +25,5 @@ pub mod serve;
 mod term_filter;
 mod vtag;
 
+pub use fill::Fill;
 pub use term_filter::TermFilter;

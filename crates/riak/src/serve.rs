@@ -3,15 +3,19 @@
 
 pub mod http;
 pub mod pb;
+#[cfg(test)]
+mod tests;
 
 use std::time::Duration;
 
 use ::http::StatusCode;
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{DEPTH_MAX, Refusal};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions};
 
+use crate::Fill;
 use crate::http::Defaults;
 use crate::props::{Owner, OwnerProps};
 
@@ -26,16 +30,52 @@ pub trait Node {
     fn new_request_id(&self) -> RequestId;
 
     /// Passes a request to the core, and returns what [`Answer::shown_to_client`] makes of its answer.
-    async fn submit(
-        &self,
-        request: RequestId,
-        key: &Key,
-        op: ClientOp,
-        timeout: Option<Duration>,
-    ) -> Result<Answer, ClientError>;
+    async fn execute(&self, step: Step) -> Result<Reply, ClientError>;
 
     /// Returns `None` if the bucket type does not exist.
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable>;
+}
+
+/// One request to the core. A request of a client can take several.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    pub request: RequestId,
+    pub key: Key,
+    pub op: ClientOp,
+    pub timeout: Option<Duration>,
+    /// The core gets the step as [`NodeInput::GetForWrite`](cartwheel_core::NodeInput::GetForWrite).
+    pub is_get_for_write: bool,
+}
+
+impl Step {
+    pub fn new(request: RequestId, key: &Key, op: ClientOp, timeout: Option<Duration>) -> Self {
+        Self { request, key: key.clone(), op, timeout, is_get_for_write: false }
+    }
+
+    /// Keeps fallbacks without the key from filling the quorum, if this is a get.
+    #[must_use]
+    pub fn unfilled(self) -> Self {
+        Self { is_get_for_write: matches!(self.op, ClientOp::Get(_)), ..self }
+    }
+
+    /// Lets a put replace the `earlier` attempts of its request.
+    fn after_attempts(mut self, earlier: u32) -> Self {
+        if let ClientOp::Put { context, .. } = &mut self.op {
+            *context = std::mem::take(context).with_attempt(self.request, earlier);
+        }
+        self
+    }
+
+    pub async fn run(self, node: &impl Node) -> Result<Answer, ClientError> {
+        node.execute(self).await.map(|reply| reply.answer)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    pub answer: Answer,
+    /// The number of the key's homes in [`Answer::by`].
+    pub homes: u8,
 }
 
 /// The node cannot answer a question about its cluster now.
@@ -45,25 +85,37 @@ pub struct Unavailable {
     pub message: String,
 }
 
+/// Runs a get whose result the client sees.
+async fn read(node: &impl Node, get: Step, fill: Fill) -> Result<Reply, ClientError> {
+    match fill {
+        Fill::Default => node.execute(get).await,
+        Fill::Never => node.execute(get.unfilled()).await,
+        Fill::WithSiblings => {
+            let reply = node.execute(get.clone()).await?;
+            if usize::from(reply.homes) == reply.answer.by.len() {
+                return Ok(reply);
+            }
+            match node.props(&Owner::Bucket(Bucket::of(&get.key))).await {
+                Ok(Some(props)) if props.effective_props.policy == Policy::KeepSiblings => Ok(reply),
+                _ => node.execute(get.unfilled()).await,
+            }
+        }
+    }
+}
+
 /// Reads the versions that a delete without a context must replace. A delete is a write, so it must not fail because R nodes
 /// do not have the key. Unless the client insists on a quorum, one copy is enough then.
-async fn read_for_delete(
-    node: &impl Node,
-    request: RequestId,
-    key: &Key,
-    read: ClientOp,
-    timeout: Option<Duration>,
-) -> Result<Answer, ClientError> {
-    let result = node.submit(request, key, read.clone(), timeout).await;
-    let (Err(ClientError::QuorumUnmet { got: 1.., .. }), ClientOp::Get(options)) = (&result, read) else {
+async fn read_for_delete(node: &impl Node, read: Step) -> Result<Answer, ClientError> {
+    let result = read.clone().unfilled().run(node).await;
+    let (Err(ClientError::QuorumUnmet { got: 1.., .. }), ClientOp::Get(options)) = (&result, &read.op) else {
         return result;
     };
     if options.r != Quorum::Default {
         return result;
     }
     // One home without the key does not prove that there is nothing to delete.
-    let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..options };
-    node.submit(request, key, ClientOp::Get(options), timeout).await.or(result)
+    let options = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..*options };
+    Step { op: ClientOp::Get(options), ..read }.unfilled().run(node).await.or(result)
 }
 
 /// Changes a data type. With `returns_value`, the answer has its new value. The coordinator of the change may have missed
@@ -77,18 +129,18 @@ pub async fn update(
     returns_value: bool,
 ) -> Result<Answer, ClientError> {
     let ClientOp::Update { op, options, .. } = &change else {
-        return node.submit(request, key, change, timeout).await;
+        return Step::new(request, key, change, timeout).run(node).await;
     };
     // The core checks this, too. But the flight recorder could not read back a deeper operation.
     if op.depth() > DEPTH_MAX {
         return Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX }));
     }
     let read = ClientOp::Get(ReadOptions { n: options.n, ..ReadOptions::default() });
-    let changed = node.submit(request, key, change, timeout).await?;
+    let changed = Step::new(request, key, change, timeout).run(node).await?;
     if !returns_value {
         return Ok(changed);
     }
-    let Ok(found) = node.submit(node.new_request_id(), key, read, timeout).await else {
+    let Ok(found) = Step::new(node.new_request_id(), key, read, timeout).run(node).await else {
         // An error would say that the change has failed.
         return Ok(changed);
     };

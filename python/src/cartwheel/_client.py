@@ -22,8 +22,9 @@ from ._requests import (
     query_of,
     segment,
     write,
+    write_object,
 )
-from ._world import RealWorld, Request, World
+from ._world import PING, RealWorld, Request, World
 
 T = TypeVar("T")
 File = str | os.PathLike[str]
@@ -75,7 +76,7 @@ class Client:
 
     def ping(self) -> None:
         """Succeeds as soon as any node responds."""
-        self._caller.call(Request("GET", "/ping", {}), "read")
+        self._caller.call(PING, "read")
 
     def new_request_id(self) -> str:
         """Returns a name for a write that the program may repeat itself."""
@@ -124,7 +125,7 @@ class Client:
             headers["If-None-Match"] = "*"
         method, end = ("POST", "") if key is None else ("PUT", f"/{segment(key)}")
         path = f"{bucket_path(bucket_type, bucket)}/keys{end}{query_of(options, WRITE_OPTIONS)}"
-        response = write(self._caller, Request(method, path, headers, content.value), request_id)
+        response = write_object(self._caller, Request(method, path, headers, content.value), request_id)
         return unquote_plus(response.headers["location"].rpartition("/")[2]) if key is None else key
 
     def delete(
@@ -148,14 +149,14 @@ class Client:
                 return
             context = found.context if found.contents else ""
         if context:
-            write(self._caller, Request("DELETE", path, {"X-Riak-Vclock": header_value(context)}), request_id)
+            write_object(self._caller, Request("DELETE", path, {"X-Riak-Vclock": header_value(context)}), request_id)
 
     def _read_for_delete(self, bucket: Name, key: Name, bucket_type: Name | None) -> Object:
         """A delete is a write, so one copy is enough while R nodes cannot be reached."""
         try:
-            return self.get(bucket, key, bucket_type=bucket_type)
+            return self.get(bucket, key, bucket_type=bucket_type, fill="never")
         except QuorumUnmet:
-            return self.get(bucket, key, bucket_type=bucket_type, r=1, notfound_ok=False)
+            return self.get(bucket, key, bucket_type=bucket_type, fill="never", r=1, notfound_ok=False)
 
     def update(
         self,
@@ -172,7 +173,7 @@ class Client:
         done, the update does not start again, because `merge` would then be applied to its own result. The new
         value has metadata and index entries only if `merge` returns them, in a `Content`.
         """
-        found = self.get(bucket, key, bucket_type=bucket_type)
+        found = self.get(bucket, key, bucket_type=bucket_type, fill="with_siblings")
         value = merge(found.values)
         self.put(bucket, key, value, found.context, bucket_type=bucket_type, ttl=ttl)
         return value
@@ -187,7 +188,7 @@ class Client:
         ttl: int | None = None,
     ) -> T:
         """Works like `update`, for values in JSON."""
-        found = self.get(bucket, key, bucket_type=bucket_type)
+        found = self.get(bucket, key, bucket_type=bucket_type, fill="with_siblings")
         value = merge(found.json_values)
         self.put(bucket, key, Content.json(value), found.context, bucket_type=bucket_type, ttl=ttl)
         return value

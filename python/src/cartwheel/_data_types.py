@@ -6,6 +6,7 @@ from typing import Any, ClassVar
 
 from ._calls import Caller
 from ._errors import Refused
+from ._objects import homes_of
 from ._requests import READ_OPTIONS, WRITE_OPTIONS, Options, query_of, write
 from ._world import Request
 
@@ -16,6 +17,8 @@ class _DataType:
     def __init__(self, caller: Caller, path: str) -> None:
         self._caller, self._path = caller, path
         self._context: str | None = None
+        self.homes: int | None = None
+        """So many homes of the key have answered the last fetch, as in `Object`."""
 
     def _fetch(self, options: Options, empty: Any) -> Any:
         response = self._caller.call(Request("GET", self._path + query_of(options, READ_OPTIONS), {}), "read")
@@ -23,6 +26,7 @@ class _DataType:
         if found.get("type", self._kinds[0]) not in self._kinds:
             raise Refused(f"the bucket type holds the data type {found['type']}, not {self._kinds[0]}")
         self._context = found.get("context")
+        self.homes = homes_of(response)
         return found.get("value", empty)
 
     def _change(self, change: dict[str, Any], request_id: str | None, options: Options) -> None:
@@ -32,7 +36,7 @@ class _DataType:
     def _seen(self) -> dict[str, Any]:
         """A removal takes away only what the last fetch has shown."""
         if self._context is None:
-            self._fetch({}, None)
+            self._fetch({"fill": "never"}, None)
         return {} if self._context is None else {"context": self._context}
 
 

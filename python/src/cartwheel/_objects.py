@@ -56,6 +56,8 @@ class Object:
     """There are none if the key does not exist, and several after concurrent writes. Their order means nothing."""
     context: str
     """Pass this to the next write, which then replaces exactly these values. It is empty for a new key."""
+    homes: int | None = field(default=None, compare=False)
+    """So many homes of the key have answered, if the node says it. Below R, the values may be stale."""
 
     @property
     def values(self) -> list[bytes]:
@@ -105,12 +107,17 @@ def _header_name(name: str) -> str:
     return name
 
 
+def homes_of(response: Response) -> int | None:
+    homes = response.headers.get("x-cartwheel-homes")
+    return None if homes is None else int(homes)
+
+
 def object_of(response: Response) -> Object:
     context = response.headers.get("x-riak-vclock", "")
     if response.status == 404:
-        return Object([], context)
+        return Object([], context, homes_of(response))
     if response.status != 300:
-        return Object([_content_of(response.headers, response.body)], context)
+        return Object([_content_of(response.headers, response.body)], context, homes_of(response))
     boundary = "\r\n--" + response.headers["content-type"].partition("boundary=")[2]
     contents = []
     for part in response.body.split(boundary.encode())[1:-1]:
@@ -119,7 +126,7 @@ def object_of(response: Response) -> Object:
         headers = {name.lower(): value for name, _, value in lines}
         if "x-riak-deleted" not in headers:
             contents.append(_content_of(headers, body))
-    return Object(contents, context)
+    return Object(contents, context, homes_of(response))
 
 
 def _content_of(headers: dict[str, str], value: bytes) -> Content:

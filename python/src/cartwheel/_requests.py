@@ -1,6 +1,7 @@
 """Builds the requests of Riak's HTTP API."""
 
 import re
+import zlib
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
@@ -12,8 +13,11 @@ from ._world import Request, Response
 Name = str | bytes
 Options = Mapping[str, Any]
 
-READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quorum", "n_val", "timeout"])
+READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quorum", "n_val", "timeout", "fill"])
 WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout", "ttl"])
+
+_NUMBERED = "a77e3b"
+"""The id of a numbered write has 18 random digits, then these, and then 8 of a checksum of the write."""
 
 
 @lru_cache(maxsize=1024)
@@ -57,6 +61,21 @@ def write(caller: Caller, request: Request, request_id: str | None, kind: Kind =
         raise ValueError(f"request_id {request_id!r}; allowed: 32 hexadecimal digits, as from `new_request_id`")
     request.headers["X-Cartwheel-Request-Id"] = request_id or new_request_id(caller)
     return caller.call(request, kind)
+
+
+def write_object(caller: Caller, request: Request, request_id: str | None) -> Response:
+    """Sends a put, or a delete with a context. Its attempts have numbers if the id is new.
+
+    An error shows the id to the program, which may use it for another value or context. A numbered attempt would
+    replace that write, so the checksum gives it an id of its own.
+    """
+    kind: Kind = "write"
+    if request_id is None:
+        request_id, kind = f"{caller.world.random_bits(72):018x}{_NUMBERED}{0:08x}", "numbered write"
+    if len(request_id) == 32 and request_id[18:24].lower() == _NUMBERED:
+        head = zlib.crc32(ascii(sorted(request.headers.items())).encode())
+        request_id = f"{request_id[:24]}{zlib.crc32(request.body, head):08x}"
+    return write(caller, request, request_id, kind)
 
 
 def new_request_id(caller: Caller) -> str:

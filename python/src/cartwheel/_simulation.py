@@ -9,13 +9,14 @@ import os
 import random
 import threading
 import traceback
+from collections.abc import Callable
 from queue import SimpleQueue
 from typing import IO, Any
 
 from ._app import App, Visit
 from ._client import Client
 from ._errors import Broken, Error, Siblings, TimedOut, Unreachable
-from ._world import Request, Response
+from ._world import PING, Request, Response
 
 Line = dict[str, Any]
 
@@ -54,17 +55,23 @@ class Session:
 
     def exchange(self, steps: Any, inbox: SimpleQueue[Line]) -> Line:
         """Returns the next line for the thread that has `inbox`."""
-        try:
-            self._output.write(_encode(steps).encode() + b"\n")
-            self._output.flush()
-            line: Line = _decode(self._input.readline().decode())[0]
-        except (OSError, ValueError):
-            line = _END
+        line = self._next_line(steps)
+        while self._run and self._run.ends_ping(line):
+            line = self._next_line([])
         target = (self._run and self._run.inbox_for(line)) or self._inbox
         if target is inbox:
             return line
         target.put(line)
         return inbox.get()
+
+    def _next_line(self, steps: Any) -> Line:
+        try:
+            self._output.write(_encode(steps).encode() + b"\n")
+            self._output.flush()
+            line: Line = _decode(self._input.readline().decode())[0]
+        except (OSError, ValueError):
+            return _END
+        return line
 
 
 class _Worker(threading.Thread):
@@ -79,6 +86,7 @@ class _Run:
         self._session, self._app, self._nodes = session, app, nodes
         self._workers: dict[int, _Worker] = {}
         self._waiting: dict[int, _Worker] = {}
+        self._pings: dict[int, Callable[[bool], None]] = {}
         self._steps: list[Any] = []
         self._tickets = 0
         self._now = 0.0
@@ -137,6 +145,19 @@ class _Run:
         self._waiting[self._tickets] = worker
         return self._tickets
 
+    def begin_ping(self, send: Line, report: Callable[[bool], None]) -> None:
+        self._tickets += 1
+        self._pings[self._tickets] = report
+        self._steps.append({"send": {"ticket": self._tickets, **send}})
+
+    def ends_ping(self, line: Line) -> bool:
+        """No thread waits for a ping, so the one that reads its result reports it."""
+        report = self._pings.pop(line.get("ticket", 0), None)
+        if report:
+            self._now = line["now_ns"] / 1e9
+            report(line["kind"] == "response")
+        return report is not None
+
     def wait(self, worker: _Worker, step: Any) -> Line:
         line = self._hand_over(worker, step)
         if line is _END:
@@ -162,16 +183,7 @@ class _World:
     def send(self, node: int, request: Request, timeout: float) -> Response:
         run, node = self._run, self._nodes[node]
         worker = run.worker()
-        step = {
-            "ticket": run.new_ticket(worker),
-            "client": worker.number,
-            "node": node,
-            "method": request.method,
-            "path": request.path,
-            "headers": list(request.headers.items()),
-            "body": request.body.decode("latin-1"),
-            "timeout_ns": _ns(timeout),
-        }
+        step = {"ticket": run.new_ticket(worker), **_sending(worker, node, request, timeout)}
         line = run.wait(worker, {"send": step})
         if line["kind"] == "response":
             return Response(line["status"], dict(line["headers"]), line["body"].encode("latin-1"))
@@ -180,6 +192,9 @@ class _World:
         if line["outcome"] == "timed_out":
             raise TimedOut(f"n{node + 1} has not responded within {timeout:.3g} s")
         raise Broken(f"n{node + 1} hung up")
+
+    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+        self._run.begin_ping(_sending(self._run.worker(), self._nodes[node], PING, timeout), report)
 
     def now(self) -> float:
         return self._run.now()
@@ -192,6 +207,18 @@ class _World:
 
     def close(self) -> None:
         pass
+
+
+def _sending(worker: _Worker, node: int, request: Request, timeout: float) -> Line:
+    return {
+        "client": worker.number,
+        "node": node,
+        "method": request.method,
+        "path": request.path,
+        "headers": list(request.headers.items()),
+        "body": request.body.decode("latin-1"),
+        "timeout_ns": _ns(timeout),
+    }
 
 
 def _ns(seconds: float) -> int:

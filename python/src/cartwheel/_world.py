@@ -1,16 +1,18 @@
 """Defines what a client needs of the world: nodes, a clock and random numbers. The simulator has its own."""
 
+import contextlib
 import re
 import secrets
 import ssl
+import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError, SSLError
 
-from ._errors import Broken, Denied, Refused, TimedOut, Unreachable
+from ._errors import Broken, Denied, Error, Refused, TimedOut, Unreachable
 
 CONNECTIONS_MAX = 64
 CONNECT_TIMEOUT = 2.0
@@ -31,9 +33,15 @@ class Response(NamedTuple):
     body: bytes
 
 
+PING = Request("GET", "/ping", {})
+
+
 class World(Protocol):
     def send(self, node: int, request: Request, timeout: float) -> Response:
         """Raises `Unreachable` or `Denied` only if the request was not sent, and otherwise `Broken` or `TimedOut`."""
+
+    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+        """Returns at once, and later reports whether the node has responded."""
 
     def now(self) -> float: ...
 
@@ -76,6 +84,19 @@ class RealWorld:
             raise Broken(f"{name} hung up: {error}{port}") from error
         headers = {name.lower(): value for name, value in response.headers.itermerged()}
         return Response(response.status, headers, response.data)
+
+    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
+        def run() -> None:
+            try:
+                self.send(node, PING, timeout)
+            except Error:
+                report(False)
+            else:
+                report(True)
+
+        # No thread can start while the interpreter shuts down, but the caller's request can still succeed.
+        with contextlib.suppress(RuntimeError):
+            threading.Thread(target=run, name="cartwheel ping", daemon=True).start()
 
     def now(self) -> float:
         return time.monotonic()

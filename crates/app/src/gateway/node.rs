@@ -3,17 +3,16 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::task::Poll;
-use std::time::Duration;
 
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
-use cartwheel_core::{AdminOp, Answer, ClientError, ClientOp, Key};
+use cartwheel_core::{AdminOp, ClientError};
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{Node, Unavailable};
+use cartwheel_riak::serve::{Node, Reply, Step, Unavailable};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
@@ -21,14 +20,14 @@ use http::StatusCode;
 const VALUE_BYTES_MAX: usize = 8 << 20;
 
 pub enum Question {
-    Execute { request: RequestId, key: Key, op: ClientOp, timeout: Option<Duration> },
+    Execute(Step),
     Props(Owner),
     List(Listing),
     Change(AdminOp),
 }
 
 pub enum Answered {
-    Executed(Result<Answer, ClientError>),
+    Executed(Result<Reply, ClientError>),
     /// The properties if the node knows the bucket type, and whether the node takes requests.
     Props(Option<Box<OwnerProps>>, bool),
     Listed(Result<Vec<Entry>, ListingError>),
@@ -109,16 +108,12 @@ impl Node for SimulatedNode {
         RequestId(self.last_id.get())
     }
 
-    async fn submit(
-        &self,
-        request: RequestId,
-        key: &Key,
-        op: ClientOp,
-        timeout: Option<Duration>,
-    ) -> Result<Answer, ClientError> {
-        let question = Question::Execute { request, key: key.clone(), op, timeout };
-        let Answered::Executed(result) = self.ask(question).await else { unreachable!("{WRONG}") };
-        result.map(|answer| answer.shown_to_client(request))
+    async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
+        let request = step.request;
+        let Answered::Executed(result) = self.ask(Question::Execute(step)).await else {
+            unreachable!("{WRONG}")
+        };
+        result.map(|reply| Reply { answer: reply.answer.shown_to_client(request), ..reply })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {

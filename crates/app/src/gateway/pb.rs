@@ -11,7 +11,7 @@ use cartwheel_riak::pb::{
     Index, Refusal, Request, bucket_of, code, frame, list_buckets, list_keys, listing_refusal, props,
 };
 use cartwheel_riak::props::Owner;
-use cartwheel_riak::serve::{Node, pb};
+use cartwheel_riak::serve::{Node, Step, pb};
 
 use super::node::SimulatedNode;
 
@@ -96,7 +96,8 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
     }
     let mut objects = Vec::new();
     for (key, op) in entries.iter().map(|entry| index.read(entry)) {
-        objects.extend(Index::object(&key, &node.submit(node.new_request_id(), &key, op, None).await?)?);
+        let answer = Step::new(node.new_request_id(), &key, op, None).unfilled().run(node).await?;
+        objects.extend(Index::object(&key, &answer)?);
     }
     frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });
     Ok(())

@@ -9,7 +9,7 @@ use cartwheel_node::data::UserBytes;
 use http::Method;
 use serde_json::{Map, Value, json};
 
-use super::object::{KeyArgs, NOT_FOUND, Object, header, query, quorum};
+use super::object::{KeyArgs, NOT_FOUND, Object, header, homes, query, quorum};
 use crate::cluster::client::Client;
 use crate::output::{print_line, print_progress, to_json};
 
@@ -35,20 +35,21 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
         object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
     }
     if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
-        let value = read_data_type(client, target, &query).await?;
-        let all = || target.json(json!({ "vclock": object.vclock, "datatype": kind, "value": value }));
-        print_line(&if json { to_json(&all()) } else { to_json(&value) });
+        let (value, homes) = read_data_type(client, target, &query).await?;
+        let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
+        print_line(&if json { to_json(&target.json(all)) } else { to_json(&value) });
         return Ok(ExitCode::SUCCESS);
     }
-    let Object { vclock, versions } = object;
+    let Object { vclock, versions, homes } = object;
     if json {
         let values: Vec<Value> = versions.iter().map(version_json).collect();
-        print_line(&to_json(&target.json(json!({ "vclock": vclock, "values": values }))));
+        print_line(&to_json(&target.json(json!({ "vclock": vclock, "values": values, "homes": homes }))));
     }
     match &versions[..] {
         [] => {
             let sibling = vtag.as_ref().map(|vtag| format!(" with the tag {vtag:?}")).unwrap_or_default();
-            print_progress(&format!("cartwheel: {target} has no value{sibling}"));
+            let doubt = if homes == Some(1) { ", according to one home" } else { "" };
+            print_progress(&format!("cartwheel: {target} has no value{sibling}{doubt}"));
             Ok(NOT_FOUND.into())
         }
         [_] if json => Ok(ExitCode::SUCCESS),
@@ -64,12 +65,18 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     }
 }
 
-async fn read_data_type(client: &Client, target: &KeyArgs, query: &str) -> Result<Value, String> {
+async fn read_data_type(
+    client: &Client,
+    target: &KeyArgs,
+    query: &str,
+) -> Result<(Value, Option<u8>), String> {
     let path = target.path(if target.is_typed() { "datatypes" } else { "counters" }) + query;
     let response = client.send_with(Method::GET, &path, &[], Bytes::new()).await?;
     match serde_json::from_slice::<Value>(response.body()) {
-        Ok(mut read) if response.status() == 200 && target.is_typed() => Ok(read["value"].take()),
-        Ok(count) if response.status() == 200 => Ok(count),
+        Ok(mut read) if response.status() == 200 && target.is_typed() => {
+            Ok((read["value"].take(), homes(&response)))
+        }
+        Ok(count) if response.status() == 200 => Ok((count, homes(&response))),
         _ => Err(client.failure_of_riak(&response)),
     }
 }

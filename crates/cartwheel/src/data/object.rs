@@ -29,6 +29,8 @@ pub struct Object {
     /// A deleted key can have one too.
     pub vclock: Option<String>,
     pub versions: Vec<Version>,
+    /// The number of homes that have answered, if the node says it.
+    pub homes: Option<u8>,
 }
 
 pub fn bucket_path(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
@@ -83,15 +85,30 @@ impl KeyArgs {
     }
 
     pub async fn read(&self, client: &Client, query: &str) -> Result<Object, String> {
-        let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
-        let response =
-            client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await?;
-        if !matches!(response.status().as_u16(), 200 | 300) && !is_not_found(&response) {
-            return Err(client.failure_of_riak(&response));
-        }
-        let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
-        Ok(Object { vclock, versions: versions(&response).map_err(|why| format!("{client}: {why}"))? })
+        Object::of(client, &self.send_get(client, query).await?)
     }
+
+    /// Reads what a delete must replace. A delete is a write, so one copy is enough while R nodes cannot be reached. `None`: the
+    /// node does not show the key, for example because the user may only delete.
+    pub async fn read_for_delete(&self, client: &Client) -> Result<Option<Object>, String> {
+        let mut response = self.send_get(client, "?fill=never").await?;
+        if response.status() == 503 && response.body().starts_with(b"R-value unsatisfied") {
+            response = self.send_get(client, "?fill=never&r=1&notfound_ok=false").await?;
+        }
+        match response.status().as_u16() {
+            403 | 406 | 500 => Ok(None),
+            _ => Object::of(client, &response).map(Some),
+        }
+    }
+
+    async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>, String> {
+        let accept = [("accept", "multipart/mixed, */*;q=0.5"), ("accept-encoding", "*")];
+        client.send_with(Method::GET, &(self.path("keys") + query), &accept, Bytes::new()).await
+    }
+}
+
+pub fn homes(response: &Response<Bytes>) -> Option<u8> {
+    header(response.headers(), "x-cartwheel-homes")?.parse().ok()
 }
 
 /// An unknown bucket type has the same status, but another text.
@@ -100,6 +117,15 @@ pub fn is_not_found(response: &Response<Bytes>) -> bool {
 }
 
 impl Object {
+    fn of(client: &Client, response: &Response<Bytes>) -> Result<Self, String> {
+        if !matches!(response.status().as_u16(), 200 | 300) && !is_not_found(response) {
+            return Err(client.failure_of_riak(response));
+        }
+        let vclock = header(response.headers(), "x-riak-vclock").map(str::to_owned);
+        let versions = versions(response).map_err(|why| format!("{client}: {why}"))?;
+        Ok(Self { vclock, versions, homes: homes(response) })
+    }
+
     /// Returns the kind of the data type among the versions, if there is one.
     pub fn datatype(&self) -> Option<&str> {
         let kinds = self.versions.iter().filter_map(|version| header(&version.headers, "content-type"));

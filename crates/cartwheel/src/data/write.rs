@@ -99,7 +99,8 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     let (mut vclock, mut replaced) = (vclock.clone(), None);
     let mut datatype = datatype_of_bucket(client, target).await?;
     if vclock.is_none() && !args.blind {
-        let found = target.read(client, "").await.map_err(|why| format!("{why}; nothing was written"))?;
+        let found =
+            target.read(client, "?fill=never").await.map_err(|why| format!("{why}; nothing was written"))?;
         datatype = datatype.or(found.datatype().map(str::to_owned));
         (vclock, replaced) = (found.vclock, Some(found.versions.len()));
     }
@@ -147,14 +148,16 @@ async fn datatype_of_bucket(client: &Client, target: &KeyArgs) -> Result<Option<
 }
 
 pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode, String> {
-    let DeleteArgs { target, options: WriteArgs { vclock, w } } = args;
-    let headers = Vec::from_iter(vclock.as_deref().map(|vclock| ("x-riak-vclock", vclock)));
-    let path = target.path("keys") + &query("w", w.as_deref());
-    let response = client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await?;
-    let is_deleted = response.status().is_success();
-    if !is_deleted && !is_not_found(&response) {
-        return Err(with_doubt(client.failure_of_riak(&response), &response));
-    }
+    let DeleteArgs { target, options: WriteArgs { vclock, .. } } = args;
+    let found = match vclock {
+        Some(_) => None,
+        None => target.read_for_delete(client).await.map_err(|why| format!("{why}; nothing was deleted"))?,
+    };
+    let is_deleted = match found {
+        Some(found) if found.versions.is_empty() => false,
+        Some(found) => send_delete(client, args, found.vclock.as_deref()).await?,
+        None => send_delete(client, args, vclock.as_deref()).await?,
+    };
     if json {
         print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
     } else if is_deleted {
@@ -164,6 +167,17 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
         print_progress(&format!("cartwheel: {target} has no value"));
     }
     Ok(if is_deleted { ExitCode::SUCCESS } else { NOT_FOUND.into() })
+}
+
+/// Returns `false` if the node has read the key itself, and found no value.
+async fn send_delete(client: &Client, args: &DeleteArgs, vclock: Option<&str>) -> Result<bool, String> {
+    let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
+    let path = args.target.path("keys") + &query("w", args.options.w.as_deref());
+    let response = client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await?;
+    if !response.status().is_success() && !is_not_found(&response) {
+        return Err(with_doubt(client.failure_of_riak(&response), &response));
+    }
+    Ok(response.status().is_success())
 }
 
 fn with_doubt(why: String, response: &http::Response<Bytes>) -> String {

@@ -138,8 +138,12 @@ impl Node {
     }
 
     pub fn spawn(&mut self) {
+        self.spawn_with(cartwheel());
+    }
+
+    pub fn spawn_with(&mut self, mut program: Command) {
         let log = File::options().append(true).create(true).open(self.dir.join("log")).expect("a log");
-        let child = cartwheel()
+        let child = program
             .args(["serve".as_ref(), "--config".as_ref(), self.config().as_os_str()])
             .stdin(Stdio::null())
             .stderr(log)
@@ -309,8 +313,12 @@ impl Cluster {
 
     /// `lines` returns the additional settings of each node.
     pub fn of_three_each(lines: impl Fn(usize) -> String) -> Self {
+        Self::of_size(3, lines)
+    }
+
+    pub fn of_size(count: usize, lines: impl Fn(usize) -> String) -> Self {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut nodes: Vec<Node> = ["n1", "n2", "n3"].map(|name| Node::new(&dir, name)).into();
+        let mut nodes: Vec<Node> = (1..=count).map(|number| Node::new(&dir, &format!("n{number}"))).collect();
         let members: Vec<(String, SocketAddr)> =
             nodes.iter().map(|node| (node.name.clone(), node.peer)).collect();
         let members: Vec<(&str, SocketAddr)> =

@@ -1,6 +1,8 @@
 //! Tests the commands for keys and buckets, as an operator types them.
 
 use std::ffi::OsStr;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output};
 
@@ -78,6 +80,9 @@ fn a_key_is_written_read_and_deleted() {
     assert!(run(node, &["get", "carts", key], 4).0.contains("eggs"), "the delete has not seen it");
     assert_eq!(run_json(node, &["put", "carts", key, "rice"], 0)["replaced"], 2);
     assert_eq!(run(node, &["get", "carts", key], 0).0, "rice");
+    let fields: Vec<String> = (0..200).map(|number| format!("--meta=m{number}=x")).collect();
+    let words = ["put", "carts", key, "wide"].into_iter().chain(fields.iter().map(String::as_str));
+    run(node, &Vec::from_iter(words), 0);
     run(node, &["delete", "carts", key], 0);
     run(node, &["delete", "carts", key], 3);
     assert!(run(node, &["get", "carts", key, "--type", "none"], 1).1.contains("none"));
@@ -148,4 +153,31 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     cluster.nodes[2].kill();
     assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("it lacks n3"));
     assert!(cluster.nodes[1].backup("tuesday").is_dir());
+}
+
+/// Without a context, a delete that reaches its node late would remove later writes.
+#[test]
+fn a_delete_sends_the_context_of_its_own_read() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("bound").to_string();
+    let (sender, heads) = std::sync::mpsc::channel::<String>();
+    std::thread::spawn(move || {
+        for mut stream in listener.incoming().take(2).flatten() {
+            let head = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|it| !it.is_empty());
+            sender.send(head.collect()).expect("the test waits");
+            stream
+                .write_all(b"HTTP/1.1 200 OK\r\nx-riak-vclock: seen\r\ncontent-length: 0\r\n\r\n")
+                .expect("sent");
+        }
+    });
+    assert!(
+        cartwheel()
+            .args(["delete", "b", "k", "--node", &address])
+            .output()
+            .expect("the binary")
+            .status
+            .success()
+    );
+    let last = heads.try_iter().last().expect("a request");
+    assert!(last.starts_with("DELETE") && last.contains("x-riak-vclock: seen"), "{last}");
 }

@@ -16,8 +16,8 @@ use crate::cluster::wait_until_ok;
 use crate::http::send;
 use crate::recorded;
 
-/// Header fields that depend on the connection and not on the content of a response.
-const IGNORED_HEADERS: [&str; 2] = ["connection", "date"];
+/// Header fields that depend on the connection or the cluster, and not on the content of a response.
+const IGNORED_HEADERS: [&str; 3] = ["connection", "date", "x-cartwheel-homes"];
 /// Parts of the request line that identify requests over many keys.
 const LISTINGS: [&str; 3] = ["/index/", "keys=", "buckets="];
 

@@ -128,7 +128,7 @@ impl Client {
         &self,
         stream: std::net::TcpStream,
         to: std::net::IpAddr,
-    ) -> impl io::Read + io::Write + Send + use<> {
+    ) -> StreamOwned<ClientConnection, std::net::TcpStream> {
         let connection =
             ClientConnection::new(Arc::clone(&self.0), ServerName::from(to)).expect("a connection");
         StreamOwned::new(connection, stream)

@@ -102,7 +102,7 @@ fn counters_are_updated_and_invalid_operations_are_refused() {
     };
     assert_eq!(client.ask(&old), Ok(RpbCounterUpdateResp { value: Some(4) }));
     let get = RpbCounterGetReq { bucket: "old".into(), key: "c".into(), ..RpbCounterGetReq::default() };
-    assert_eq!(client.ask(&get), Ok(RpbCounterGetResp { value: Some(4) }));
+    assert_eq!(client.ask(&get), Ok(RpbCounterGetResp { value: Some(4), homes: None }));
     let one_value = [("Content-Type", "application/json")];
     let props = "{\"props\":{\"allow_mult\":false}}";
     let set = send(cluster.http(0), "PUT", "/buckets/old/props", &one_value, props).expect("answered");

@@ -3,10 +3,12 @@
 
 mod scripted;
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use cartwheel_client::{Client, Error, Fate};
+use cartwheel_client::{Client, Context, Error, Fate, RequestId};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{
     DtFetchResp, DtUpdateReq, DtUpdateResp, RpbDelReq, RpbGetResp, RpbIndexReq, RpbIndexResp,
@@ -235,6 +237,57 @@ async fn silent_nodes_are_avoided_and_requests_time_out() {
 }
 
 #[tokio::test]
+async fn a_failed_node_gets_only_pings_until_it_answers_one() {
+    let is_back = Arc::new(AtomicBool::new(false));
+    let responds = Arc::clone(&is_back);
+    let failing = ScriptedNode::start(move |_, body| match responds.load(Ordering::Relaxed) {
+        false => Reply::NoResponse,
+        true if body.is_empty() => Reply::bare(code::PING_RESP),
+        true => put_reply(),
+    });
+    let (failing, other) = (failing.await, ScriptedNode::start(|_, _| put_reply()).await);
+    let client = Client::builder()
+        .attempt_timeout(Duration::from_millis(500))
+        .build([failing.address(), other.address()]);
+    let bucket = client.expect("settings").bucket("b");
+    let write_until_second = async |code| {
+        for _ in 0..1_000 {
+            if failing.requests(code).len() >= 2 {
+                return;
+            }
+            bucket.put("k", "v").await.expect("written");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        panic!("the node gets no second message {code}");
+    };
+    write_until_second(code::PING_REQ).await;
+    assert_eq!(failing.requests(code::PUT_REQ).len(), 1);
+    is_back.store(true, Ordering::Relaxed);
+    write_until_second(code::PUT_REQ).await;
+}
+
+#[tokio::test]
+async fn attempts_in_doubt_are_counted_if_the_client_has_drawn_the_id() {
+    let node = ScriptedNode::start(|earlier, _| match earlier % 4 {
+        0 => Reply::error("overload"),
+        1 => Reply::Close,
+        _ => Reply::error("timeout"),
+    });
+    let node = node.await;
+    let bucket = client(&[&node]).bucket("b");
+    let delete = bucket.delete("k").context(Context("read".into()));
+    bucket.put("k", "v").await.expect_err("timed out");
+    bucket.put("k", "v").request_id(RequestId(1)).await.expect_err("timed out");
+    delete.clone().await.expect_err("timed out");
+    delete.request_id(RequestId(2)).await.expect_err("timed out");
+    let puts =
+        node.requests(code::PUT_REQ).into_iter().map(|it| RpbPutReq::decode(it).expect("a put").attempt());
+    let deletes =
+        node.requests(code::DEL_REQ).into_iter().map(|it| RpbDelReq::decode(it).expect("a delete").attempt());
+    assert_eq!([Vec::from_iter(puts), Vec::from_iter(deletes)], [[0, 0, 1, 2, 0, 0, 0, 0]; 2]);
+}
+
+#[tokio::test]
 async fn timeouts_can_be_infinite() {
     let node =
         ScriptedNode::start(|earlier, _| if earlier == 0 { Reply::error("overload") } else { put_reply() })
@@ -323,7 +376,7 @@ async fn removals_carry_the_context_of_a_read() {
         0 => Reply::message(&DtFetchResp {
             context: Some(Bytes::from_static(b"seen")),
             data_type: 2,
-            value: None,
+            ..DtFetchResp::default()
         }),
         _ => Reply::message(&DtUpdateResp::default()),
     });

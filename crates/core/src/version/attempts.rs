@@ -39,7 +39,8 @@ impl Context {
     }
 
     /// Undoes [`Self::with_attempt`].
-    pub(crate) fn without_attempt(&self, request: RequestId) -> Self {
+    #[must_use]
+    pub fn without_attempt(&self, request: RequestId) -> Self {
         Self(self.0.without(provisional_actor(request)))
     }
 }

@@ -95,8 +95,11 @@ mod tests {
         let missing = decode_frames(&get, |out| frame::put(out, &RpbGetResp::default()));
         assert_eq!(missing, Ok(Some(Response::Missing)));
         let vclock = Some(Bytes::from_static(b"seen"));
-        let found =
-            RpbGetResp { content: vec![RpbContent::default(); 2], vclock: vclock.clone(), unchanged: None };
+        let found = RpbGetResp {
+            content: vec![RpbContent::default(); 2],
+            vclock: vclock.clone(),
+            ..RpbGetResp::default()
+        };
         let siblings = decode_frames(&get, |out| frame::put(out, &found));
         assert_eq!(siblings, Ok(Some(Response::Done { context: vclock, has_siblings: true })));
         let refusal = RpbErrorResp { errmsg: Bytes::from_static(b"overload"), errcode: 0 };

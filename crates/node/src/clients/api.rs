@@ -10,16 +10,17 @@ use std::time::Duration;
 use cartwheel_core::bucket::Props;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Value;
-use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_core::{ClientError, ClientOp};
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
-use cartwheel_riak::serve::{self, Unavailable};
+use cartwheel_riak::serve::{self, Reply, Step, Unavailable};
 use cartwheel_store::Inspector;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::timeout;
 
 use crate::admin::cluster::{AdminAnswer, AdminError};
 use crate::admin::report::Report;
+use crate::clients::connection::ClientConnection;
 use crate::config::web_origin::WebOrigin;
 use crate::http::status_of;
 use crate::metrics::rejections::Rejections;
@@ -139,13 +140,13 @@ impl ClientApi {
     }
 }
 
-impl serve::Node for ClientApi {
+impl serve::Node for ClientConnection {
     fn defaults(&self) -> &Defaults {
-        &self.defaults
+        &self.api.defaults
     }
 
     fn value_bytes_max(&self) -> usize {
-        self.bodies.body_bytes_max
+        self.api.bodies.body_bytes_max
     }
 
     fn new_request_id(&self) -> RequestId {
@@ -153,40 +154,36 @@ impl serve::Node for ClientApi {
     }
 
     /// This fails at once if too many requests are waiting.
-    async fn submit(
-        &self,
-        request: RequestId,
-        key: &Key,
-        op: ClientOp,
-        timeout: Option<Duration>,
-    ) -> Result<Answer, ClientError> {
-        let operation = Operation::of(&op);
-        let value_bytes = match &op {
+    async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
+        let (request, operation) = (step.request, Operation::of(&step.op));
+        let value_bytes = match &step.op {
             ClientOp::Put { value: Value::Data(bytes), .. } => Some(bytes.len()),
             ClientOp::Update { op, .. } => usize::try_from(op.value_bytes()).ok(),
             _ => None,
         };
         // If the client disconnects, the HTTP server drops this function while it waits.
-        let running = self.metrics.begin_request(operation, value_bytes);
+        let running = self.api.metrics.begin_request(operation, value_bytes);
         let (answer, response) = oneshot::channel();
-        let call = ClientCall { request, key: key.clone(), op, timeout, answer, received_at: running.began };
+        let call = ClientCall { step, socket: self.socket.clone(), answer, received_at: running.began };
         // If the node is stopping, a timeout tells the client that a put may or may not have happened.
         let stopping = Err(ClientError::Timeout { needed: 1, got: 0 });
-        let result = match self.client_calls.try_send(call) {
+        let result = match self.api.client_calls.try_send(call) {
             Ok(()) => response.await.unwrap_or(stopping),
             Err(mpsc::error::TrySendError::Closed(_)) => stopping,
             Err(mpsc::error::TrySendError::Full(_)) => {
-                let limit = u32::try_from(self.client_calls.max_capacity()).unwrap_or(u32::MAX);
+                let limit = u32::try_from(self.api.client_calls.max_capacity()).unwrap_or(u32::MAX);
                 Err(ClientError::Overloaded { limit })
             }
         };
-        let result = result.map(|answer| answer.shown_to_client(request));
+        let homes = result.as_ref().map_or(0, |reply| reply.homes);
+        let result = result.map(|reply| reply.answer.shown_to_client(request));
         running.finish(&result);
-        result
+        result.map(|answer| Reply { answer, homes })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
-        self.props_of(owner)
+        self.api
+            .props_of(owner)
             .await
             .map_err(|why| Unavailable { status: status_of(&why), message: why.message })
     }
@@ -201,12 +198,11 @@ pub(crate) fn new_request_id() -> RequestId {
 mod tests {
     use bytes::Bytes;
     use cartwheel_core::datatype::{DEPTH_MAX, FieldOp, MapOp, Op, Refusal};
-    use cartwheel_core::{ReadOptions, WriteOptions};
-
-    use cartwheel_riak::serve::Node as _;
+    use cartwheel_core::{Key, ReadOptions, WriteOptions};
 
     use super::*;
-    use crate::security::in_process::Node;
+    use crate::connection_limiter::ConnectionLimiter;
+    use crate::security::in_process::{Node, connection};
 
     /// Returns the result of `future`, or `None` if it has to wait.
     async fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
@@ -224,7 +220,9 @@ mod tests {
         let (client_calls, _server_task) = ClientCall::channel(REQUESTS_MAX);
         Arc::get_mut(&mut node.api).expect("no client is connected").client_calls = client_calls;
         let key = Key::new(b"carts", b"alice");
-        let get = || node.api.submit(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None);
+        let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
+        let get =
+            || Step::new(new_request_id(), &key, ClientOp::Get(ReadOptions::default()), None).run(&client);
         let mut waiting = Vec::new();
         for number in 0..REQUESTS_MAX {
             let mut request = Box::pin(get());
@@ -242,8 +240,9 @@ mod tests {
         let op = Op::Map((0..DEPTH_MAX).fold(MapOp::default(), nest));
         let update = ClientOp::Update { op, context: None, options: WriteOptions::default() };
         let node = Node::new();
+        let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
         let answer =
-            serve::update(&*node.api, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
+            serve::update(&client, new_request_id(), &Key::new(b"carts", b"alice"), update, None, false)
                 .await;
         assert_eq!(answer, Err(ClientError::Refused(Refusal::TooDeep { max: DEPTH_MAX })));
     }

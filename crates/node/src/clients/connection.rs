@@ -7,6 +7,7 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use crate::clients::api::ClientApi;
+use crate::clients::socket::SocketView;
 use crate::clients::write_timeout::WriteTimeout;
 use crate::connection_limiter::{ConnectionPermit, EVICTED};
 use crate::lifecycle::stop::StopSignal;
@@ -17,6 +18,7 @@ pub(crate) struct ClientConnection {
     pub api: Arc<ClientApi>,
     pub from: SocketAddr,
     pub origin: Origin,
+    pub socket: SocketView,
     pub permit: Arc<ConnectionPermit>,
     pub stop: StopSignal,
 }

@@ -5,6 +5,7 @@ use tokio::sync::{Mutex, Semaphore};
 
 use crate::clients::api::ClientApi;
 use crate::clients::connection::ClientConnection;
+use crate::clients::socket::ClientSocket;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit, accept};
 use crate::lifecycle::stop::StopSignal;
 use crate::security::Origin;
@@ -49,6 +50,7 @@ impl ClientPort {
             };
             tokio::select! {
                 ((mut stream, from), place) = accepted => {
+                    let accepted_at = tokio::time::Instant::now();
                     let mut permit = self.limiter.try_acquire();
                     let (api, stop, queue) = (Arc::clone(&api), stop.clone(), Arc::clone(&queue));
                     let (protocol, tls) = (self.protocol, self.tls.clone());
@@ -59,7 +61,9 @@ impl ClientPort {
                         let Some(permit) = permit else { return };
                         drop(place);
                         let origin = Origin { address: from.ip(), proof: Proof::NoTls };
-                        let client = ClientConnection { api, from, origin, permit: Arc::new(permit), stop };
+                        let stream = ClientSocket::new(stream, accepted_at);
+                        let (socket, permit) = (stream.view(), Arc::new(permit));
+                        let client = ClientConnection { api, from, origin, socket, permit, stop };
                         match protocol {
                             Protocol::Http => http::serve(stream, client, &tls).await,
                             Protocol::ProtocolBuffers => pb::serve(Box::new(stream), client, &tls).await,

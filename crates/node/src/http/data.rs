@@ -9,6 +9,7 @@ use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::content::Content;
+use cartwheel_riak::serve::Step;
 use http::Method;
 use http::request::Parts;
 use tokio::sync::oneshot;
@@ -21,9 +22,10 @@ use crate::admin::data::{
     BucketSize, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page, PageRequest, UserBytes,
     bucket_of,
 };
-use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::api::new_request_id;
+use crate::clients::connection::ClientConnection;
 use crate::clients::listing::ListingParts;
-use crate::security::{Access, Action, Origin, Principal, Reauthorization};
+use crate::security::{Access, Action, Principal, Reauthorization};
 use crate::server::ClientCall;
 
 /// The longest names fit, even if JSON escapes each of their bytes.
@@ -33,14 +35,13 @@ const PAGE_BYTES_MAX: u64 = 4 << 20;
 /// The maximum number of gets or puts that one request runs at a time.
 const CALLS_MAX: usize = 64;
 
-impl ClientApi {
+impl ClientConnection {
     /// `path` is the path after `/cartwheel/data/`.
     pub(super) async fn handle_data_request(
         &self,
         (head, path): (&Parts, &str),
         body: &mut RequestBody,
         principal: &Principal,
-        origin: &Origin,
     ) -> Result<Response, RequestFailure> {
         let action = match path {
             "buckets" => Action::ListBuckets,
@@ -57,7 +58,7 @@ impl ClientApi {
             // An import writes versions under the dots of others.
             principal.authorize(&Access::to(Action::Administer))?;
             let (request, _memory): (ImportRequest, _) =
-                parse_up_to(&self.bodies, head, body, LINE_BYTES_MAX).await?;
+                parse_up_to(&self.api.bodies, head, body, LINE_BYTES_MAX).await?;
             for KeyLine { bucket_type, bucket, .. } in &request.lines {
                 let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
                 principal.authorize(&Access::to_bucket(action, bucket))?;
@@ -65,7 +66,7 @@ impl ClientApi {
             return Ok(json(&self.import(request).await?)?);
         }
         let (request, _): (PageRequest, _) =
-            parse_up_to(&self.bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
+            parse_up_to(&self.api.bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;
         let access = match (bucket_of(&request), action) {
             (None, Action::ListBuckets) => Access::to_type(action, request.bucket_type.0.clone()),
             (Some(bucket), _) if action != Action::ListBuckets => Access::to_bucket(action, bucket),
@@ -76,7 +77,8 @@ impl ClientApi {
             }
         };
         principal.authorize(&access)?;
-        let names = self.names(&request, Reauthorization::new(&self.gate, origin, principal, access)).await?;
+        let reauthorization = Reauthorization::new(&self.api.gate, &self.origin, principal, access);
+        let names = self.names(&request, reauthorization).await?;
         let Some(bucket) = bucket_of(&request).filter(|_| action != Action::ListKeys) else {
             return Ok(json(&names)?);
         };
@@ -122,7 +124,8 @@ impl ClientApi {
                 _ => AdminError::new("unavailable", error.to_string()).into(),
             }
         };
-        let mut parts = ListingParts::begin(self, reauthorization, listing, None).await.map_err(failed)?;
+        let mut parts =
+            ListingParts::begin(&self.api, reauthorization, listing, None).await.map_err(failed)?;
         let mut found: Vec<UserBytes> = Vec::new();
         while let Some(part) = parts.next().await? {
             found.extend(part.map_err(failed)?.iter().map(|entry| entry.key[..].into()));
@@ -188,20 +191,19 @@ impl ClientApi {
         for (key, op) in ops {
             let (answer, response) = oneshot::channel();
             let call = ClientCall {
-                request: new_request_id(),
-                key: key.clone(),
-                op,
-                timeout: None,
+                // A filled get could miss a key, which would then be neither exported nor deleted.
+                step: Step::new(new_request_id(), &key, op, None).unfilled(),
+                socket: self.socket.clone(),
                 answer,
                 received_at: tokio::time::Instant::now(),
             };
-            self.client_calls.send(call).await.map_err(|_| stopping())?;
+            self.api.client_calls.send(call).await.map_err(|_| stopping())?;
             responses.push((key, response));
         }
         let mut answers = Vec::new();
         for (key, response) in responses {
             let failed = |error: ClientError| AdminError::new("unavailable", format!("{key}: {error}"));
-            answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?);
+            answers.push(response.await.map_err(|_| stopping())?.map_err(failed)?.answer);
         }
         Ok(answers)
     }

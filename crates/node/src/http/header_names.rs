@@ -22,7 +22,7 @@ use hyper_util::rt::TokioIo;
 use super::HEADERS_MAX;
 
 /// All names except for those of index entries, which are in lower case, and of metadata fields.
-const NAMES: [&str; 16] = [
+const NAMES: [&str; 17] = [
     // hyper itself can add these four to a response.
     "connection",
     "content-length",
@@ -34,6 +34,7 @@ const NAMES: [&str; 16] = [
     "link",
     "vary",
     "x-riak-vclock",
+    "x-cartwheel-homes",
     "allow",
     "content-encoding",
     "location",
@@ -42,10 +43,10 @@ const NAMES: [&str; 16] = [
     "x-riak-deleted",
 ];
 
-/// The spellings of the first five names, of the first ten, and of all. Each response takes a copy of the shortest list that
+/// The spellings of the first five names, of the first eleven, and of all. Each response takes a copy of the shortest list that
 /// suffices.
 static SPELLINGS: LazyLock<[(usize, Extensions); 3]> = LazyLock::new(|| {
-    [5, 10, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
+    [5, 11, NAMES.len()].map(|count| (count, parse(NAMES.into_iter().take(count)).unwrap_or_default()))
 });
 
 pub(super) fn spell<B>(mut response: Response<B>) -> Response<B> {

@@ -8,6 +8,7 @@ use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Dot, Expiry, Policy, Siblings, Version, VersionVector};
 use cartwheel_core::{Answer, ClientError};
 use cartwheel_riak::content::{Content, Pair};
+use cartwheel_riak::serve::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
@@ -116,7 +117,7 @@ async fn names_of_headers_are_spelled_like_riaks() {
     };
     let siblings = Siblings::from_versions(vec![version]);
     let answer = Answer::new(&siblings, Policy::KeepSiblings, None, Vec::new());
-    call.answer.send(Ok(answer)).expect("the node waits");
+    call.answer.send(Ok(Reply { answer, homes: 2 })).expect("the node waits");
     let mut response = String::new();
     stream.read_to_string(&mut response).await.expect("a response");
     let mut names: Vec<&str> = response.lines().filter_map(|line| Some(line.split_once(": ")?.0)).collect();
@@ -132,6 +133,7 @@ async fn names_of_headers_are_spelled_like_riaks() {
             "Last-Modified",
             "Link",
             "Vary",
+            "X-Cartwheel-Homes",
             "X-Riak-Meta-color",
             "X-Riak-Meta-color",
             "X-Riak-Vclock",

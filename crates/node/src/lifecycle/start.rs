@@ -42,7 +42,7 @@ use crate::runtime::{self, JoinSet};
 use crate::security::{Gate, SharedPolicy};
 use crate::server::events::EventLog;
 use crate::server::flight::Flight;
-use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server};
+use crate::server::{ClientCall, Inputs, MESSAGES_MAX, Server, Standstills};
 use crate::tls::{Certificates, Transport};
 
 const NODE_REQUESTS_MAX: usize = 16;
@@ -140,6 +140,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let peer = listen("peer", settings.file.peer).await?;
     let https = listen_if_set("https", settings.file.https).await?;
     let pb = listen_if_set("pb", settings.file.pb).await?;
+    let standstills = Standstills::new(settings.core.request_timeout);
     let (tls, gate) = open_security(&settings)?;
     let watchers = watch(&tls, &gate);
     let security = gate.shared.clone();
@@ -179,7 +180,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, security, current_n);
+    let server = server(&settings, boot, store, peers, security, current_n, standstills);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
     let (https_address, pb_address) = (address_of(&https), address_of(&pb));
     let http_address = http.local_addr().unwrap_or(file.http);
@@ -364,6 +365,7 @@ fn server(
     peers: Peers,
     security: SharedPolicy,
     current_n: CurrentN,
+    standstills: Standstills,
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
         let node = &settings.file.node;
@@ -415,6 +417,7 @@ fn server(
         admin_calls: BTreeMap::new(),
         listings: BTreeMap::new(),
         calls: BTreeMap::new(),
+        standstills,
         next_call: 0,
         storage_requests: Vec::new(),
         cached_reads: VecDeque::new(),

@@ -9,33 +9,35 @@ use cartwheel_riak::serve::pb as serve;
 use super::outgoing::ResponseWriter;
 use super::{RequestFailure, listings, props};
 use crate::clients::api::ClientApi;
+use crate::clients::connection::ClientConnection;
 use crate::metrics::RIAK_VERSION;
-use crate::security::{Access, Origin, Principal, Reauthorization};
+use crate::security::{Access, Principal, Reauthorization};
 use crate::server::NodeRequest;
 
 /// Checks first that `principal` may make this request.
 pub(super) async fn run(
-    api: &ClientApi,
-    (principal, origin): (&Principal, &Origin),
+    client: &ClientConnection,
+    principal: &Principal,
     request: Request,
     out: &mut ResponseWriter<'_>,
 ) -> Result<(), RequestFailure> {
+    let ClientConnection { api, origin, .. } = client;
     let access = Access::of_pb(&request);
     principal.authorize(&access)?;
     let reauthorization = || Reauthorization::new(&api.gate, origin, principal, access);
     match request {
         Request::Ping => out.send_bare(code::PING_RESP),
         Request::GetServerInfo => out.send(&server_info(api)).await?,
-        Request::Get(request) => out.send(&serve::get(api, &request).await?).await?,
-        Request::Put(request) => out.send(&serve::put(api, *request).await?).await?,
+        Request::Get(request) => out.send(&serve::get(client, &request).await?).await?,
+        Request::Put(request) => out.send(&serve::put(client, *request).await?).await?,
         Request::Del(request) => {
-            serve::delete(api, &request).await?;
+            serve::delete(client, &request).await?;
             out.send_bare(code::DEL_RESP);
         }
         Request::Preflist(request) => out.send(&preflist(api, &request).await?).await?,
         Request::ListBuckets(request) => listings::buckets(api, reauthorization(), &request, out).await?,
         Request::ListKeys(request) => listings::keys(api, reauthorization(), &request, out).await?,
-        Request::Index(request) => listings::index(api, reauthorization(), &request, out).await?,
+        Request::Index(request) => listings::index(client, reauthorization(), &request, out).await?,
         Request::Coverage(_) => return Err(unsupported("a coverage plan")),
         Request::GetBucket(request) => {
             let bucket = bucket_of(request.bucket_type.as_deref(), &request.bucket);
@@ -58,11 +60,11 @@ pub(super) async fn run(
             props::set(api, Owner::Type(request.bucket_type.to_vec()), &request.props).await?;
             out.send_bare(code::SET_BUCKET_RESP);
         }
-        Request::DtFetch(request) => out.send(&serve::fetch(api, &request).await?).await?,
-        Request::DtUpdate(request) => out.send(&serve::update(api, *request).await?).await?,
-        Request::CounterGet(request) => out.send(&serve::get_counter(api, &request).await?).await?,
+        Request::DtFetch(request) => out.send(&serve::fetch(client, &request).await?).await?,
+        Request::DtUpdate(request) => out.send(&serve::update(client, *request).await?).await?,
+        Request::CounterGet(request) => out.send(&serve::get_counter(client, &request).await?).await?,
         Request::CounterUpdate(request) => {
-            out.send(&serve::update_counter(api, &request).await?).await?;
+            out.send(&serve::update_counter(client, &request).await?).await?;
         }
         Request::MapRed(_) => return Err(unsupported("MapReduce")),
         // The session handles these messages, so they never get here.

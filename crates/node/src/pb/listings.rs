@@ -8,11 +8,12 @@ use cartwheel_riak::pb::message::{
     RpbListKeysReq, RpbListKeysResp,
 };
 use cartwheel_riak::pb::{Index, Refusal, list_buckets, list_keys, listing_refusal};
-use cartwheel_riak::serve::Node;
+use cartwheel_riak::serve::Step;
 
 use super::RequestFailure;
 use super::outgoing::ResponseWriter;
 use crate::clients::api::{ClientApi, new_request_id};
+use crate::clients::connection::ClientConnection;
 use crate::clients::listing::{ListingParts, WHOLE_BYTES_MAX};
 use crate::security::Reauthorization;
 
@@ -74,7 +75,7 @@ async fn collect(parts: &mut ListingParts, query: &Query) -> Result<Vec<Entry>, 
 }
 
 pub(super) async fn index(
-    api: &ClientApi,
+    client: &ClientConnection,
     reauthorization: Reauthorization,
     request: &RpbIndexReq,
     out: &mut ResponseWriter<'_>,
@@ -83,7 +84,8 @@ pub(super) async fn index(
     let filter = index.term_filter()?;
     let (listing, query) = (index.listing.clone(), &index.listing.query);
     let failed = |error| listing_refusal(query, &error);
-    let mut parts = ListingParts::begin(api, reauthorization, listing, filter).await.map_err(failed)?;
+    let mut parts =
+        ListingParts::begin(&client.api, reauthorization, listing, filter).await.map_err(failed)?;
     if !index.is_streamed && !index.has_bodies {
         let all = collect(&mut parts, query).await?;
         let continuation = index.continuation(all.len(), all.last());
@@ -95,7 +97,7 @@ pub(super) async fn index(
         count += entries.len();
         last = entries.last().cloned().or(last);
         if index.has_bodies {
-            send_bodies(api, &mut parts, &index, &entries, out).await?;
+            send_bodies(client, &mut parts, &index, &entries, out).await?;
         } else if !entries.is_empty() {
             out.send(&index.found(&entries)).await?;
         }
@@ -108,9 +110,10 @@ pub(super) async fn index(
     Ok(out.send(&RpbIndexResp { continuation, done, ..index.found(&[]) }).await?)
 }
 
-/// Reads and sends the objects of these index entries. Objects that were deleted in the meantime are left out.
+/// Reads and sends the objects of these index entries. Objects that were deleted in the meantime are left out. A filled
+/// get would not prove that.
 async fn send_bodies(
-    api: &ClientApi,
+    client: &ClientConnection,
     parts: &mut ListingParts,
     index: &Index,
     entries: &[Entry],
@@ -119,7 +122,11 @@ async fn send_bodies(
     for entry in entries {
         parts.reauthorization.check()?;
         let (key, op) = index.read(entry);
-        let answer = api.submit(new_request_id(), &key, op, None).await.map_err(Refusal::from)?;
+        let answer = Step::new(new_request_id(), &key, op, None)
+            .unfilled()
+            .run(client)
+            .await
+            .map_err(Refusal::from)?;
         if let Some(object) = Index::object(&key, &answer)? {
             out.send(&RpbIndexBodyResp { objects: vec![object], ..RpbIndexBodyResp::default() }).await?;
         }

@@ -219,7 +219,7 @@ impl<'a> Session<'a> {
             Request::SetClientId(_) => {
                 return Err(Refusal::Other(format!("client id: at most {CLIENT_ID_BYTES_MAX} bytes")).into());
             }
-            request => dispatch::run(api, (&principal, origin), request, out).await?,
+            request => dispatch::run(&self.client, &principal, request, out).await?,
         }
         Ok(NextAction::Request)
     }

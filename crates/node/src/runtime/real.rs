@@ -2,10 +2,13 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_store::{OpenedStore, StoreHandle};
+use mio::unix::SourceFd;
+use mio::{Events, Interest, Poll, Token};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 pub(crate) use tokio::task::JoinSet;
@@ -31,6 +34,15 @@ pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
 /// reference is exclusive because a simulated connection cannot be shared between threads.
 pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {
     stream.peek(buffer).await
+}
+
+/// Asks the operating system whether the other side has closed its sending side, or reset the connection. Unlike a peek, this
+/// sees the end behind unread bytes, such as further requests or the last message of TLS. Tokio may not have heard of it yet.
+pub(crate) fn has_input_ended(stream: &TcpStream) -> io::Result<bool> {
+    let (mut poll, mut events) = (Poll::new()?, Events::with_capacity(1));
+    poll.registry().register(&mut SourceFd(&stream.as_raw_fd()), Token(0), Interest::READABLE)?;
+    poll.poll(&mut events, Some(Duration::ZERO))?;
+    Ok(events.iter().any(mio::event::Event::is_read_closed))
 }
 
 pub(crate) fn start_store(

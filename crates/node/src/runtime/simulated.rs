@@ -28,6 +28,11 @@ pub(crate) async fn peek(_: &mut TcpStream, _: &mut [u8]) -> io::Result<usize> {
     pending().await
 }
 
+/// Returns `false`, because madsim shows the end of a connection only to its reader.
+pub(crate) fn has_input_ended(_: &TcpStream) -> io::Result<bool> {
+    Ok(false)
+}
+
 pub(crate) fn start_store(
     opened: OpenedStore,
     partitions: u32,

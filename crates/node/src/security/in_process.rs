@@ -19,6 +19,7 @@ use super::gate::{Gate, Origin};
 use super::policy::{Grantee, Method, Policy, Source, User};
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::clients::connection::ClientConnection;
+use crate::clients::socket::SocketView;
 use crate::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use crate::http::serve_connection;
 use crate::lifecycle::stop::StopSignal;
@@ -149,7 +150,14 @@ pub fn connection(api: &Arc<ClientApi>, permit: ConnectionPermit) -> (watch::Sen
     let from = ([127, 0, 0, 1], 1).into();
     let origin = Origin { address: [127, 0, 0, 1].into(), proof: Proof::NoCertificate };
     let (stop_sender, stop) = StopSignal::channel();
-    let client = ClientConnection { api: Arc::clone(api), from, origin, permit: Arc::new(permit), stop };
+    let client = ClientConnection {
+        api: Arc::clone(api),
+        from,
+        origin,
+        socket: SocketView::default(),
+        permit: Arc::new(permit),
+        stop,
+    };
     (stop_sender, client)
 }
 

@@ -124,6 +124,22 @@ pub fn request_id(headers: &HeaderMap) -> Result<Option<RequestId>, Refusal> {
     u128::from_str_radix(digits, 16).map(|id| Some(RequestId(id))).map_err(|_| Refusal::RequestId)
 }
 
+/// Parses the header `X-Cartwheel-Attempt`: the number of earlier attempts that a node may have executed. It counts only beside an
+/// id of the client.
+pub(super) fn attempt(headers: &HeaderMap) -> Result<u32, Refusal> {
+    let Some(header) = headers.get(const { HeaderName::from_static("x-cartwheel-attempt") }) else {
+        return Ok(0);
+    };
+    let text = String::from_utf8_lossy(header.as_bytes());
+    let invalid = |_| Refusal::Parameter {
+        name: "X-Cartwheel-Attempt",
+        value: text.to_string(),
+        allowed: "a number from 0 to 4294967295",
+    };
+    let attempt = text.parse().map_err(invalid)?;
+    Ok(request_id(headers)?.map_or(0, |_| attempt))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

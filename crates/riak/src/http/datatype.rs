@@ -21,7 +21,7 @@ use super::refusal::Refusal;
 use super::response::{self, Response, set, with};
 use super::route::{BucketPath, quote};
 use crate::datatype::{json, kind_of, value_of};
-use crate::vtag;
+use crate::{Fill, vtag};
 
 #[derive(Clone, Debug)]
 pub struct DataType {
@@ -30,6 +30,7 @@ pub struct DataType {
     key: Option<Key>,
     api: Api,
     verb: Verb,
+    pub(crate) fill: Fill,
     includes_context: bool,
     pub timeout: Option<Duration>,
     preconditions: Preconditions,
@@ -86,7 +87,17 @@ impl DataType {
         let check =
             (is_change && !preconditions.is_empty()).then(|| head.query.read_options()).transpose()?;
         let timeout = head.query.timeout_unless_zero()?;
-        Ok(Self { path, key, api, verb, includes_context, timeout, preconditions, check })
+        Ok(Self {
+            path,
+            key,
+            api,
+            verb,
+            fill: head.query.fill()?,
+            includes_context,
+            timeout,
+            preconditions,
+            check,
+        })
     }
 
     /// Returns the read that is needed to check the preconditions of a change, if there are any.

@@ -8,7 +8,7 @@ use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptio
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 
-use super::call::Head;
+use super::call::{Head, attempt};
 use super::condition::Preconditions;
 use super::fields;
 use super::refusal::Refusal;
@@ -21,6 +21,8 @@ use super::route::BucketPath;
 pub struct Delete {
     pub key: Key,
     context: Option<Context>,
+    /// This is 0 without a context, because each attempt then deletes other versions.
+    pub(crate) attempt: u32,
     read: ReadOptions,
     write: WriteOptions,
     pub timeout: Option<Duration>,
@@ -32,7 +34,8 @@ impl Delete {
         let preconditions = Preconditions::for_other_change(head.headers)?;
         let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
         let (read, write) = head.query.delete_options()?;
-        Ok(Self { key, context, read, write, timeout: head.query.timeout()?, preconditions })
+        let attempt = if context.is_some() { attempt(head.headers)? } else { 0 };
+        Ok(Self { key, context, attempt, read, write, timeout: head.query.timeout()?, preconditions })
     }
 
     /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the

@@ -13,12 +13,13 @@ use super::response::{self, Response};
 use super::route::BucketPath;
 use super::siblings;
 use crate::content::ContentError;
-use crate::vtag;
+use crate::{Fill, vtag};
 
 #[derive(Clone, Debug)]
 pub struct Get {
     pub key: Key,
     op: ClientOp,
+    pub(crate) fill: Fill,
     pub timeout: Option<Duration>,
     vtag: Option<String>,
     accept: AcceptHeader,
@@ -32,6 +33,7 @@ impl Get {
         Ok(Self {
             key: path.key(key)?,
             op: ClientOp::Get(head.query.read_options()?),
+            fill: head.query.fill()?,
             timeout: head.query.timeout()?,
             vtag: head.query.text("vtag").map(str::to_owned),
             accept: AcceptHeader::media_types(head.headers),

@@ -10,7 +10,7 @@ use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 
 use super::accept::AcceptHeader;
-use super::call::Head;
+use super::call::{Head, attempt};
 use super::condition::{self, Preconditions};
 use super::fields;
 use super::object::{self, RenderedVersion};
@@ -27,6 +27,7 @@ pub struct Put {
     /// `None`: the node generates the key.
     key: Option<Key>,
     context: Context,
+    pub(crate) attempt: u32,
     content: Content,
     /// The options of the read that checks the preconditions.
     read: ReadOptions,
@@ -47,6 +48,7 @@ impl Put {
             path,
             key,
             context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
+            attempt: attempt(head.headers)?,
             content: fields::content(head.headers)?,
             read: head.query.read_options()?,
             options,

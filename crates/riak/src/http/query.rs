@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 
 use super::call::Defaults;
 use super::refusal::Refusal;
-use crate::quorum;
+use crate::{Fill, quorum};
 
 /// If a parameter occurs twice, the first one counts.
 pub(super) struct Query<'a> {
@@ -83,6 +83,19 @@ impl<'a> Query<'a> {
             condition: None,
             ttl: self.ttl()?,
         })
+    }
+
+    pub fn fill(&self) -> Result<Fill, Refusal> {
+        match self.text("fill") {
+            None | Some("default") => Ok(Fill::Default),
+            Some("never") => Ok(Fill::Never),
+            Some("with_siblings") => Ok(Fill::WithSiblings),
+            Some(other) => Err(Refusal::Parameter {
+                name: "fill",
+                value: other.to_owned(),
+                allowed: "default, never or with_siblings",
+            }),
+        }
     }
 
     fn ttl(&self) -> Result<Option<u32>, Refusal> {

@@ -19,7 +19,7 @@ pub(super) const DELETED: HeaderName = HeaderName::from_static("x-riak-deleted")
 pub(super) const JSON: &[u8] = b"application/json";
 
 /// The number of headers in the response for a value without metadata.
-const HEADERS_USUAL: usize = 7;
+const HEADERS_USUAL: usize = 8;
 
 pub fn pong() -> Response {
     html(StatusCode::OK, "OK".to_owned())

@@ -90,6 +90,7 @@ impl DtFetch {
             context: with_context.then(|| encode_context(&answer.context())),
             data_type: values::type_of(kind).into(),
             value: value.map_err(CounterTooLarge::of_read)?,
+            homes: None,
         })
     }
 }

@@ -63,7 +63,7 @@ impl Get {
             return Ok(RpbGetResp { unchanged: Some(true), ..RpbGetResp::default() });
         }
         let content = versions::contents(answer, self.extent)?;
-        Ok(RpbGetResp { content, vclock: vclock(), unchanged: None })
+        Ok(RpbGetResp { content, vclock: vclock(), ..RpbGetResp::default() })
     }
 }
 

@@ -1,11 +1,12 @@
 //! Serves objects and data types over HTTP. An error is a response too.
 
 use bytes::Bytes;
-use cartwheel_core::ClientOp;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
+use cartwheel_core::{Answer, ClientError, ClientOp};
+use http::HeaderName;
 
-use super::{Node, read_for_delete, update};
+use super::{Node, Reply, Step, read, read_for_delete, update};
 use crate::http::{DataType, Delete, Get, Put, Refusal, Response, refused};
 use crate::props::Owner;
 
@@ -13,42 +14,62 @@ fn boxed(refusal: &Refusal) -> Box<Response> {
     Box::new(refused(refusal))
 }
 
+/// Renders the result of a get, and adds the number of homes that have answered.
+fn with_homes(
+    result: Result<Reply, ClientError>,
+    render: impl FnOnce(&Result<Answer, ClientError>) -> Response,
+) -> Response {
+    let homes = result.as_ref().ok().map(|reply| u16::from(reply.homes));
+    let mut response = render(&result.map(|reply| reply.answer));
+    if let Some(homes) = homes {
+        response.headers_mut().insert(const { HeaderName::from_static("x-cartwheel-homes") }, homes.into());
+    }
+    response
+}
+
 pub async fn get(node: &impl Node, id: RequestId, get: &Get) -> Response {
-    get.render(&node.submit(id, &get.key, get.op(), get.timeout).await)
+    let result = read(node, Step::new(id, &get.key, get.op(), get.timeout), get.fill).await;
+    with_homes(result, |result| get.render(result))
 }
 
 pub async fn put(node: &impl Node, id: RequestId, put: &Put, body: Bytes) -> Result<Response, Box<Response>> {
     let key = put.key(id).map_err(|refusal| boxed(&refusal))?;
     let mut op = put.op(body);
+    let mut attempt = put.attempt;
     if let Some(read) = put.read_op() {
-        let found = node.submit(id, &key, read, put.timeout).await;
+        let found = Step::new(id, &key, read, put.timeout).unfilled().run(node).await;
         if let Some(response) = put.check_preconditions(id, &found) {
             return Ok(response);
         }
-        // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
         if let (Ok(found), ClientOp::Put { context, .. }) = (&found, &mut op)
-            && !found.siblings.is_found()
             && *context == Context::default()
         {
-            *context = found.context();
+            if found.siblings.is_found() {
+                // An earlier attempt may have replaced tombstones that this one does not know, so it must stay.
+                attempt = 0;
+            } else {
+                // The conditions hold because of the tombstones that were read, so these must not stay as siblings of the value.
+                *context = found.context();
+            }
         }
     }
-    Ok(put.render(&key, &node.submit(id, &key, op, put.timeout).await))
+    Ok(put.render(&key, &Step::new(id, &key, op, put.timeout).after_attempts(attempt).run(node).await))
 }
 
 pub async fn delete(node: &impl Node, id: RequestId, delete: &Delete) -> Result<Response, Box<Response>> {
     let context = match delete.context() {
         Some(context) => context.clone(),
         None => {
-            let (key, read, timeout) = (&delete.key, delete.read_op(), delete.timeout);
+            let read = Step::new(id, &delete.key, delete.read_op(), delete.timeout);
             let read = match delete.is_conditional() {
-                true => node.submit(id, key, read, timeout).await,
-                false => read_for_delete(node, id, key, read, timeout).await,
+                true => read.unfilled().run(node).await,
+                false => read_for_delete(node, read).await,
             };
             delete.context_from_read(id, &read)?
         }
     };
-    Ok(delete.render(&node.submit(id, &delete.key, delete.write_op(context), delete.timeout).await))
+    let write = Step::new(id, &delete.key, delete.write_op(context), delete.timeout);
+    Ok(delete.render(&write.after_attempts(delete.attempt).run(node).await))
 }
 
 /// The data type of a value depends on the bucket, so this first reads the properties of the bucket. It awaits `body` only for a
@@ -67,8 +88,13 @@ pub async fn data_type<B: AsRef<Bytes>>(
     };
     let body = if call.is_change() { Some(body.await.map_err(|refusal| boxed(&refusal))?) } else { None };
     let op = call.op(&admitted, body.as_ref().map_or(&Bytes::new(), AsRef::as_ref))?;
+    if !call.is_change() {
+        let result = read(node, Step::new(id, &key, op, call.timeout), call.fill).await;
+        return Ok(with_homes(result, |result| call.render(&admitted, &key, result)));
+    }
     if let Some(read) = call.read_op()
-        && let Some(response) = call.check_preconditions(id, &node.submit(id, &key, read, call.timeout).await)
+        && let Some(response) =
+            call.check_preconditions(id, &Step::new(id, &key, read, call.timeout).unfilled().run(node).await)
     {
         return Ok(response);
     }

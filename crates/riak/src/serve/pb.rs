@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cartwheel_core::bucket::{Bucket, EffectiveProps};
 use cartwheel_core::id::RequestId;
 
-use super::{Node, read_for_delete};
+use super::{Node, Reply, Step, read, read_for_delete};
 use crate::pb::message::{
     DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, RpbCounterGetReq, RpbCounterGetResp,
     RpbCounterUpdateReq, RpbCounterUpdateResp, RpbDelReq, RpbGetReq, RpbGetResp, RpbPutReq, RpbPutResp,
@@ -14,32 +14,42 @@ use crate::props::Owner;
 
 pub async fn get(node: &impl Node, request: &RpbGetReq) -> Result<RpbGetResp, Refusal> {
     let get = Get::new(request, node.defaults())?;
-    get.answer(&node.submit(node.new_request_id(), &get.key, get.op(), get.timeout).await?)
+    let step = Step::new(node.new_request_id(), &get.key, get.op(), get.timeout);
+    let Reply { answer, homes } = read(node, step, request.fill()).await?;
+    Ok(RpbGetResp { homes: request.return_homes().then_some(homes.into()), ..get.answer(&answer)? })
 }
 
 pub async fn put(node: &impl Node, request: RpbPutReq) -> Result<RpbPutResp, Refusal> {
     let id = request_id_or_new(node, request.request_id.as_ref())?;
+    let attempt = if request.request_id.is_some() { request.attempt() } else { 0 };
     let put = Put::new(request, node.defaults())?;
     let limit = node.value_bytes_max();
     if put.value_bytes() > limit {
         return Err(Refusal::ValueTooLarge { limit });
     }
     let key = put.key(id)?;
-    put.answer(&key, &node.submit(id, &key, put.op(), put.timeout).await?)
+    put.answer(&key, &Step::new(id, &key, put.op(), put.timeout).after_attempts(attempt).run(node).await?)
 }
 
 pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal> {
     let Some(delete) = Delete::new(request, node.defaults())? else { return Ok(()) };
     let id = request_id_or_new(node, request.request_id.as_ref())?;
+    // Without a context, each attempt deletes other versions.
+    let attempt =
+        if request.request_id.is_some() && delete.context.is_some() { request.attempt() } else { 0 };
     let context = match &delete.context {
         Some(context) => Some(context.clone()),
         None => {
-            let read = read_for_delete(node, id, &delete.key, delete.read_op(), delete.timeout).await?;
+            let read =
+                read_for_delete(node, Step::new(id, &delete.key, delete.read_op(), delete.timeout)).await?;
             Delete::context_from_read(&read)
         }
     };
     if let Some(context) = context {
-        node.submit(id, &delete.key, delete.write_op(context), delete.timeout).await?;
+        Step::new(id, &delete.key, delete.write_op(context), delete.timeout)
+            .after_attempts(attempt)
+            .run(node)
+            .await?;
     }
     Ok(())
 }
@@ -47,7 +57,9 @@ pub async fn delete(node: &impl Node, request: &RpbDelReq) -> Result<(), Refusal
 pub async fn fetch(node: &impl Node, request: &DtFetchReq) -> Result<DtFetchResp, Refusal> {
     let fetch = DtFetch::new(request, node.defaults())?;
     let kind = kind_of(&fetch.bucket, effective_props(node, &fetch.bucket).await?.as_ref())?;
-    fetch.answer(kind, &node.submit(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout).await?)
+    let step = Step::new(node.new_request_id(), &fetch.key, fetch.op(), fetch.timeout);
+    let Reply { answer, homes } = read(node, step, request.fill()).await?;
+    Ok(DtFetchResp { homes: request.return_homes().then_some(homes.into()), ..fetch.answer(kind, &answer)? })
 }
 
 pub async fn update(node: &impl Node, request: DtUpdateReq) -> Result<DtUpdateResp, Refusal> {
@@ -69,8 +81,12 @@ pub async fn get_counter(node: &impl Node, request: &RpbCounterGetReq) -> Result
     let counter = LegacyCounter::get(request, node.defaults())?;
     let effective_props = effective_props(node, &counter.bucket).await?.ok_or(Refusal::NoDataType)?;
     let op = counter.op(&effective_props)?;
-    let answer = node.submit(node.new_request_id(), &counter.key, op, None).await?;
-    Ok(RpbCounterGetResp { value: counter.value(&answer)? })
+    let step = Step::new(node.new_request_id(), &counter.key, op, None);
+    let Reply { answer, homes } = read(node, step, request.fill()).await?;
+    Ok(RpbCounterGetResp {
+        value: counter.value(&answer)?,
+        homes: request.return_homes().then_some(homes.into()),
+    })
 }
 
 pub async fn update_counter(

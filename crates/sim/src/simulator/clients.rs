@@ -6,7 +6,7 @@ pub(super) mod listings;
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{ListingOp, ListingRequest};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs, NodeInput};
 
 use self::calls::{Call, call_expires_ns};
 use super::Simulator;
@@ -94,7 +94,10 @@ impl Simulator<'_> {
             }
         }
         self.nodes[node].client_requests += 1;
-        self.handle(node, Input::Client(request));
+        match self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
+            true => self.handle(node, NodeInput::GetForWrite(request)),
+            false => self.handle(node, Input::Client(request)),
+        }
     }
 
     /// `None`: the connection breaks, which also takes a while to notice.

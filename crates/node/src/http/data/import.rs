@@ -11,7 +11,7 @@ use cartwheel_riak::props::Owner;
 use super::{CALLS_MAX, no_type};
 use crate::admin::cluster::AdminError;
 use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
-use crate::clients::api::ClientApi;
+use crate::clients::connection::ClientConnection;
 
 struct Incoming {
     key: Key,
@@ -19,7 +19,7 @@ struct Incoming {
     policy: Policy,
 }
 
-impl ClientApi {
+impl ClientConnection {
     pub(super) async fn import(&self, request: ImportRequest) -> Result<Vec<ImportOutcome>, AdminError> {
         if request.lines.len() > KEYS_PER_REQUEST_MAX {
             let why = format!("{} lines; allowed are {KEYS_PER_REQUEST_MAX}", request.lines.len());
@@ -63,7 +63,7 @@ impl ClientApi {
             let bucket = Bucket::of(&key);
             let policy = match all.last().filter(|last| bucket.contains(&last.key)) {
                 Some(last) => last.policy,
-                None => match self.props_of(&Owner::Bucket(bucket)).await? {
+                None => match self.api.props_of(&Owner::Bucket(bucket)).await? {
                     Some(props) => props.effective_props.policy,
                     None => return Ok((all, Some(no_type(key.bucket_type())))),
                 },

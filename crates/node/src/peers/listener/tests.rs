@@ -55,7 +55,7 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let (address, mut inputs, _) = start_listener().await;
     let n2 = crate::peers::outgoing::Peer::new("n2".to_owned(), address.into(), 1);
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
-    assert_eq!(result, Err("it does not know the node that asks".to_owned()));
+    assert_eq!(result.map(drop), Err("it does not know the node that asks".to_owned()));
     assert!(inputs.try_recv().is_err(), "the inquiry has reached the core");
 }
 

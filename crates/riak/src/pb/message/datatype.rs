@@ -47,12 +47,18 @@ pub struct RpbCounterGetReq {
     pub notfound_ok: Option<bool>,
     #[prost(uint32, optional, tag = "7")]
     pub node_confirms: Option<u32>,
+    #[prost(bool, optional, tag = "1000")]
+    pub return_homes: Option<bool>,
+    #[prost(enumeration = "crate::Fill", optional, tag = "1001")]
+    pub fill: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RpbCounterGetResp {
     #[prost(sint64, optional, tag = "1")]
     pub value: Option<i64>,
+    #[prost(uint32, optional, tag = "1000")]
+    pub homes: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Enumeration)]
@@ -128,6 +134,10 @@ pub struct DtFetchReq {
     pub include_context: Option<bool>,
     #[prost(uint32, optional, tag = "12")]
     pub node_confirms: Option<u32>,
+    #[prost(bool, optional, tag = "1000")]
+    pub return_homes: Option<bool>,
+    #[prost(enumeration = "crate::Fill", optional, tag = "1001")]
+    pub fill: Option<i32>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -140,6 +150,8 @@ pub struct DtFetchResp {
     /// `None`: the key does not exist.
     #[prost(message, optional, tag = "3")]
     pub value: Option<DtValue>,
+    #[prost(uint32, optional, tag = "1000")]
+    pub homes: Option<u32>,
 }
 
 /// Only the field for the kind of the value is set.

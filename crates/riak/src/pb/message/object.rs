@@ -40,6 +40,11 @@ pub struct RpbGetReq {
     pub bucket_type: Option<Bytes>,
     #[prost(uint32, optional, tag = "14")]
     pub node_confirms: Option<u32>,
+    /// If this is true, the response has `homes`. Some of Riak's clients take only an empty response for "not found".
+    #[prost(bool, optional, tag = "1000")]
+    pub return_homes: Option<bool>,
+    #[prost(enumeration = "crate::Fill", optional, tag = "1001")]
+    pub fill: Option<i32>,
 }
 
 /// The response is empty if the key does not exist.
@@ -51,6 +56,9 @@ pub struct RpbGetResp {
     pub vclock: Option<Bytes>,
     #[prost(bool, optional, tag = "3")]
     pub unchanged: Option<bool>,
+    /// The number of the key's homes among the nodes whose replies met the quorum.
+    #[prost(uint32, optional, tag = "1000")]
+    pub homes: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -98,6 +106,9 @@ pub struct RpbPutReq {
     pub request_id: Option<Bytes>,
     #[prost(uint32, optional, tag = "1001")]
     pub ttl: Option<u32>,
+    /// The number of earlier attempts with this `request_id` that a node may have executed.
+    #[prost(uint32, optional, tag = "1002")]
+    pub attempt: Option<u32>,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -143,4 +154,7 @@ pub struct RpbDelReq {
     pub bucket_type: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = "1000")]
     pub request_id: Option<Bytes>,
+    /// The number of earlier attempts with this `request_id` that a node may have executed.
+    #[prost(uint32, optional, tag = "1002")]
+    pub attempt: Option<u32>,
 }

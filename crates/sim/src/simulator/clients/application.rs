@@ -1,6 +1,6 @@
 //! Lets the visits of an application take the place of a scenario's workload. `cartwheel-app` is built on this.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cartwheel_core::datatype::Op;
@@ -84,6 +84,7 @@ pub fn run<'a>(
         listed,
         visits: Vec::new(),
         attempts: BTreeMap::new(),
+        gets_for_write: BTreeSet::new(),
         calls: BTreeMap::new(),
         entries: BTreeMap::new(),
         last_input_ns: 0,
@@ -108,6 +109,8 @@ pub(crate) struct Host<'a> {
     listed: BTreeMap<usize, Vec<AppVisit>>,
     visits: Vec<AppVisit>,
     attempts: BTreeMap<CallId, (Ticket, AppAttempt)>,
+    /// The calls on their way that a node gets as `NodeInput::GetForWrite`.
+    pub gets_for_write: BTreeSet<CallId>,
     /// The running listings and changes of properties, each with its node and the number of its start.
     calls: BTreeMap<CallId, (Ticket, NodeIndex, u32)>,
     entries: BTreeMap<CallId, Vec<Entry>>,
@@ -190,6 +193,19 @@ impl Cluster<'_, '_> {
         let attempt = simulator.clients.begin_application_attempt(client, simulator.agenda.now(), sent);
         let call = simulator.send_request(client, attempt.request.clone());
         simulator.host().attempts.insert(call, (ticket, attempt));
+        call
+    }
+
+    /// Like [`execute`](Self::execute), for a [get that decides about a write](cartwheel_core::NodeInput::GetForWrite).
+    pub fn get_for_write(
+        &mut self,
+        ticket: Ticket,
+        ends: (usize, u32),
+        get: (RequestId, Key, ClientOp),
+        timeout: Option<Duration>,
+    ) -> CallId {
+        let call = self.execute(ticket, ends, get, timeout);
+        self.0.host().gets_for_write.insert(call);
         call
     }
 

@@ -101,6 +101,11 @@ impl Clients {
             request.request = self.unused_id(client);
             return AppAttempt { request, began_ns: now_ns, client, key, write: None };
         }
+        // The attempts of one write differ in their numbers.
+        let numbered = request.op.clone();
+        if let ClientOp::Put { context, .. } = &mut request.op {
+            *context = context.without_attempt(request.request);
+        }
         let mut earlier = self.app.by_sent_id.get(&request.request).into_iter().flatten().copied();
         let repeated = earlier.find(|index| self.app.writes[*index].is_repeated_by(key, &request.op));
         let index = repeated.unwrap_or_else(|| self.begin_application_write(client, key, now_ns, &request));
@@ -110,6 +115,9 @@ impl Clients {
             && (op, context) != (again, same)
         {
             self.app.unjudged_keys.insert(key);
+        }
+        if request.request == write.request {
+            request.op = numbered;
         }
         request.request = write.request;
         let entries = &mut self.log.histories[key].writes[write.entries.clone()];

@@ -1,0 +1,129 @@
+//! Gives five nodes one fault after another, while the clients for Rust and Python put and delete. Nodes and clients have their
+//! default settings. `ci/one-fault.sh` runs this.
+
+mod load;
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::Command;
+use std::thread::sleep;
+use std::time::Duration;
+use std::{env, fs};
+
+use cartwheel_client::{Client, Quorum};
+use rustix::process::Signal;
+
+use self::load::{Fate, Load};
+use crate::cluster::{Cluster, Node, cartwheel, command, free_address};
+
+const NODES: usize = 5;
+/// The clients give an attempt up after 10 s.
+const PAUSE: Duration = Duration::from_secs(12);
+const FAULT_TIME: Duration = Duration::from_secs(4);
+const FAKETIME: &str = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
+
+fn set_clock(node: &Node, offset: &str) {
+    let new = node.dir().join("clock.new");
+    fs::write(&new, offset).and_then(|()| fs::rename(&new, node.dir().join("clock"))).expect("written");
+}
+
+fn start(node: &mut Node, mut program: Command) {
+    program.env("LD_PRELOAD", FAKETIME).env("FAKETIME_TIMESTAMP_FILE", node.dir().join("clock"));
+    program.envs(
+        ["FAKETIME_NO_CACHE", "FAKETIME_DONT_FAKE_MONOTONIC", "DONT_FAKE_MONOTONIC"].map(|name| (name, "1")),
+    );
+    node.spawn_with(program);
+    node.wait_until_ready();
+}
+
+fn start_cluster(pb: &[String], old_binary: Option<&OsString>) -> Cluster {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes: Vec<Node> = (1..=NODES).map(|number| Node::new(&dir, &format!("n{number}"))).collect();
+    let member = |Node { name, peer, .. }: &Node| format!("[[member]]\nname = '{name}'\npeer = '{peer}'\n");
+    let members: String = nodes.iter().map(member).collect();
+    for (node, pb) in nodes.iter_mut().zip(pb) {
+        let Node { name, http, peer, .. } = &*node;
+        let addresses = format!("http = '{http}'\npeer = '{peer}'\npb = '{pb}'");
+        let config = format!("cluster = 'trial'\nnode = '{name}'\ndata = 'data'\n{addresses}\n{members}");
+        fs::write(node.config(), config).expect("written");
+        set_clock(node, "+0");
+        start(node, old_binary.map_or_else(cartwheel, command));
+    }
+    Cluster { nodes, dir }
+}
+
+/// Any 30 numbers in a row give each node each kind of fault.
+fn inject(cluster: &mut Cluster, number: usize) {
+    let node = &mut cluster.nodes[number % NODES];
+    match number % 6 {
+        0 | 3 => {
+            node.signal(Signal::STOP);
+            sleep(PAUSE);
+            node.signal(Signal::CONT);
+        }
+        1 | 4 => {
+            node.kill();
+            sleep(FAULT_TIME / 4);
+            start(node, cartwheel());
+        }
+        kind => {
+            set_clock(node, if kind == 2 { "+1d" } else { "-1d" });
+            sleep(FAULT_TIME);
+            set_clock(node, "+0");
+        }
+    }
+}
+
+/// Returns the keys that are lost, and those that are back.
+async fn wrong_keys(client: &Client, fates: &[(String, Fate)]) -> [Vec<String>; 2] {
+    let [mut lost, mut back] = [Vec::new(), Vec::new()];
+    for (key, fate) in fates {
+        let found = client.bucket("trial").get(key.clone()).pr(Quorum::All).await.expect("all homes answer");
+        match fate {
+            Fate::Kept if !found.values().any(|value| value.to_text() == *key) => lost.push(key.clone()),
+            Fate::Deleted if found.is_found() => back.push(key.clone()),
+            _ => {}
+        }
+    }
+    [lost, back]
+}
+
+#[test]
+#[ignore = "it takes minutes, and needs the Python of ci/one-fault.sh"]
+#[expect(clippy::print_stdout, reason = "the trial reports what it has checked")]
+fn no_single_fault_loses_a_key_or_brings_one_back() {
+    assert!(Path::new(FAKETIME).exists(), "libfaketime is missing: install faketime");
+    let faults: usize = env::var("FAULTS").map_or(30, |count| count.parse().expect("FAULTS is a number"));
+    let old_binary = env::var_os("OLD_BINARY").filter(|path| !path.is_empty());
+    let pb = [(); NODES].map(|()| free_address().to_string());
+    let mut cluster = start_cluster(&pb, old_binary.as_ref());
+    cluster.wait_until_drained();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    let client = runtime.block_on(Client::connect(pb)).expect("connected");
+    let mut load = Load::start(&runtime, &client, &cluster);
+    let upgrades = if old_binary.is_some() { NODES } else { 0 };
+    for step in 0..upgrades + faults {
+        sleep(Duration::from_secs(1));
+        load.hurry();
+        if step < upgrades {
+            assert!(cluster.nodes[step].terminate().success());
+            start(&mut cluster.nodes[step], cartwheel());
+        } else {
+            inject(&mut cluster, step - upgrades);
+        }
+        cluster.wait_until_drained();
+    }
+    let results = runtime.block_on(load.finish());
+    cluster.wait_until_drained();
+    println!("{upgrades} nodes were upgraded, and {faults} faults followed");
+    let verdicts = results.map(|(name, fates)| {
+        let count = |wanted| fates.iter().filter(|(_, fate)| *fate == wanted).count();
+        let [kept, deleted, failed] = [Fate::Kept, Fate::Deleted, Fate::Failed].map(count);
+        let [lost, back] = runtime.block_on(wrong_keys(&client, &fates));
+        println!("{name}: {} of {kept} kept keys are lost {lost:?}", lost.len());
+        println!("{name}: {} of {deleted} deleted keys are back {back:?}", back.len());
+        println!("{name}: {failed} keys are not judged, because a call has failed");
+        lost.is_empty() && back.is_empty() && 100 * failed < kept.min(deleted)
+    });
+    assert_eq!(verdicts, [true; 2], "a key is wrong, or too few calls have succeeded");
+}

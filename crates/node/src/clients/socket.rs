@@ -1,0 +1,92 @@
+//! Lets the server task look at the socket of a client, below TLS and the buffers of the APIs.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::Instant;
+
+use crate::runtime;
+
+pub(crate) struct ClientSocket(Arc<Mutex<State>>);
+
+/// A view does not keep its socket open. The default is the view of a closed socket.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct SocketView(Weak<Mutex<State>>);
+
+struct State {
+    stream: TcpStream,
+    /// The node last got bytes for which it had waited at this time. Those that it has read since then were there already.
+    input_at: Instant,
+    is_waiting: bool,
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl ClientSocket {
+    pub fn new(stream: TcpStream, accepted_at: Instant) -> Self {
+        Self(Arc::new(Mutex::new(State { stream, input_at: accepted_at, is_waiting: false })))
+    }
+
+    pub fn view(&self) -> SocketView {
+        SocketView(Arc::downgrade(&self.0))
+    }
+}
+
+impl SocketView {
+    /// Returns whether the client has hung up, and its last request came before `time`. In doubt, it has hung up.
+    pub fn is_abandoned_with_input_before(&self, time: Instant) -> bool {
+        self.0.upgrade().is_none_or(|state| {
+            let state = lock(&state);
+            state.input_at < time && runtime::has_input_ended(&state.stream).unwrap_or(true)
+        })
+    }
+}
+
+impl AsyncRead for ClientSocket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let mut state = lock(&self.0);
+        let before = buffer.filled().len();
+        let result = Pin::new(&mut state.stream).poll_read(cx, buffer);
+        if state.is_waiting && buffer.filled().len() > before {
+            state.input_at = Instant::now();
+        }
+        state.is_waiting = result.is_pending();
+        result
+    }
+}
+
+impl AsyncWrite for ClientSocket {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut lock(&self.0).stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut lock(&self.0).stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        lock(&self.0).stream.is_write_vectored()
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.0).stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut lock(&self.0).stream).poll_shutdown(cx)
+    }
+}

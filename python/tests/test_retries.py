@@ -1,0 +1,83 @@
+"""Tests what the client sends to nodes that fail. A script takes the place of the network."""
+
+import queue
+import threading
+
+import pytest
+
+import cartwheel
+from cartwheel._world import PING, RealWorld, Request, Response
+
+
+class Script(RealWorld):
+    def __init__(self, *failures: type[cartwheel.Error]) -> None:
+        self.failures = list(failures)
+        self.sent: list[tuple[int, Request]] = []
+        self.pongs: queue.Queue[bool] = queue.Queue()
+        self.time = 0.0
+        self.client = cartwheel.Client(["n1", "n2"], backoff=0, _world=self)
+
+    def send(self, node: int, request: Request, timeout: float) -> Response:
+        if request != PING:
+            self.sent.append((node, request))
+            if self.failures:
+                raise self.failures.pop(0)
+        elif not self.pongs.get(timeout=60):
+            raise cartwheel.TimedOut
+        return Response(404, {}, b"not found") if request.method == "GET" else Response(204, {}, b"")
+
+    def now(self) -> float:
+        return self.time
+
+    def end_ping(self, is_answered: bool) -> None:
+        pings = [thread for thread in threading.enumerate() if thread.name == "cartwheel ping"]
+        self.pongs.put(is_answered)
+        for thread in pings:
+            thread.join()
+
+    def headers(self, name: str) -> list[str | None]:
+        return [request.headers.get(name) for _, request in self.sent]
+
+
+def test_a_failed_node_gets_no_request_until_it_has_answered_a_ping() -> None:
+    world = Script(cartwheel.TimedOut)
+
+    def nodes_used_a_minute_later() -> set[int]:
+        world.time += 60
+        world.sent.clear()
+        for _ in range(4):
+            world.client.put("b", "k", "v")
+        return {node for node, _ in world.sent}
+
+    world.client.put("b", "k", "v")
+    for is_answered in [False, True]:
+        assert nodes_used_a_minute_later() == {1}
+        world.end_ping(is_answered)
+    assert nodes_used_a_minute_later() == {0, 1}
+
+
+@pytest.mark.parametrize(("request_id", "numbers"), [(None, [None, None, "1", "2"]), ("7" * 32, [None] * 4)])
+def test_attempts_in_doubt_are_counted_for_a_drawn_id(request_id: str | None, numbers: list[str | None]) -> None:
+    for write in [cartwheel.Client.put, cartwheel.Client.delete]:
+        world = Script(cartwheel.Unreachable, cartwheel.Broken, cartwheel.TimedOut)
+        write(world.client, "b", "k", "value or context", request_id=request_id)
+        assert world.headers("X-Cartwheel-Attempt") == numbers
+
+
+def test_the_id_of_a_numbered_write_serves_no_other_value_or_context() -> None:
+    world = Script(*[cartwheel.TimedOut] * 4)
+    with pytest.raises(cartwheel.TimedOut) as caught:
+        world.client.put("b", "k", "v")
+    for value, context in [("v", None), ("other", None), ("v", "other")]:
+        world.client.put("b", "k", value, context, request_id=caught.value.request_id)
+    assert [it == caught.value.request_id for it in world.headers("X-Cartwheel-Request-Id")] == [True] * 5 + [False] * 2
+
+
+def test_reads_before_writes_limit_what_fallbacks_may_fill() -> None:
+    world = Script()
+    world.client.delete("b", "k")
+    world.client.set("b", "k", bucket_type="sets").remove("x")
+    world.client.update("b", "k", len)
+    world.client.update_json("b", "k", len)
+    queries = [request.path.partition("?")[2] for _, request in world.sent if request.method == "GET"]
+    assert queries == ["fill=never"] * 2 + ["fill=with_siblings"] * 2
