@@ -7,6 +7,8 @@
 //!
 //! A forgotten write that turns up on a disk breaks `NoResurrect`. Checkpoints draw no random numbers and schedule no events.
 
+mod payload;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
@@ -15,6 +17,7 @@ use cartwheel_core::Key;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Siblings;
 
+use self::payload::Payload;
 use super::Evidence;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Promise};
@@ -43,7 +46,7 @@ pub(crate) struct Checkpoints {
 #[derive(Debug)]
 struct Checkpoint {
     at_ns: u64,
-    /// All messages and pauses of that time have ended by this time.
+    /// The messages and pauses of that time end by this time, unless a later fault or a queue delays them.
     quiet_ns: u64,
     requests_begun: Vec<u64>,
     /// For each key, the place of the oldest write whose fate is open.
@@ -87,6 +90,33 @@ impl Checkpoint {
         }
         checkpoint.settled_changes = run.oracle.data_types.settled(truth, &states);
         checkpoint
+    }
+
+    /// Returns whether the nodes are done with all requests that had begun. A write that is still on its way to a disk stays open.
+    fn try_close(&mut self, run: &Evidence<'_>, timeout_ns: u64) -> bool {
+        let now_ns = run.agenda.now();
+        // A node that is paused before the timeout of a request goes on with it afterwards.
+        if now_ns <= self.quiet_ns.saturating_add(timeout_ns) {
+            self.quiet_ns = run.nodes.iter().map(|it| it.paused_until_ns).fold(self.quiet_ns, u64::max);
+        }
+        let due_ns = self.quiet_ns.saturating_add(timeout_ns + MARGIN_NS);
+        if now_ns < due_ns.max(self.at_ns + run.scenario.judge_every.ns())
+            || run.clients.waits_for_any(&self.requests_begun)
+        {
+            return false;
+        }
+        let truth = run.clients.truth();
+        for payload in Payload::under_way(run.agenda, run.nodes) {
+            match payload {
+                Payload::Request(request) if has_begun(&self.requests_begun, request) => {
+                    self.quiet_ns = now_ns;
+                    return false;
+                }
+                Payload::Request(_) => {}
+                Payload::State(state) => truth.of_siblings(state).for_each(|write| self.keep(truth, write)),
+            }
+        }
+        true
     }
 
     fn keep(&mut self, truth: &Truth, write: WriteId) {
@@ -137,19 +167,14 @@ impl Checkpoints {
         judgement
     }
 
-    /// Listed visits take memory in any case, so such a run forgets nothing.
+    /// A run with listed visits has checkpoints too, so that an explicit scenario is judged like the run that it repeats.
     pub fn forget_old_writes(&mut self, run: &mut Evidence<'_>) {
         let every_ns = run.scenario.judge_every.ns();
-        if every_ns == 0 || !run.scenario.visit.is_empty() || !run.agenda.is_fault_phase() {
+        if every_ns == 0 || !run.agenda.is_fault_phase() {
             return;
         }
         let timeout_ns = self.abandoned_ns_max.max(run.scenario.cluster.request_timeout.ns());
-        let is_due = |open: &mut Checkpoint| {
-            run.agenda.now()
-                >= (open.at_ns + every_ns).max(open.quiet_ns.saturating_add(timeout_ns + MARGIN_NS))
-                && !run.clients.waits_for_any(&open.requests_begun)
-        };
-        if let Some(checkpoint) = self.open.take_if(is_due) {
+        if let Some(checkpoint) = self.open.take_if(|open| open.try_close(run, timeout_ns)) {
             self.judge_and_forget(run, checkpoint);
         }
         let has_use =
@@ -172,8 +197,7 @@ impl Checkpoints {
 
         self.check_obsolete_writes(run, &obsolete, &states, &undone);
         let with_old_writes = run.judge_keys(&states);
-        let is_old =
-            |RequestId(id)| requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun);
+        let is_old = |request| has_begun(&requests_begun, request);
         run.clients.forget(&obsolete, is_old);
         let without_them = run.judge_keys(&states);
         self.judgement.add(&difference(&with_old_writes, &without_them));
@@ -213,6 +237,10 @@ impl Checkpoints {
         self.lost.examples.extend(lost.into_iter().map(|lost| lost.why));
         self.lost.examples.truncate(Violations::EXAMPLES_MAX);
     }
+}
+
+fn has_begun(requests_begun: &[u64], RequestId(id): RequestId) -> bool {
+    requests_begun.get((id >> 64) as usize).is_some_and(|begun| id as u64 <= *begun)
 }
 
 /// Returns the cases, violations and exemptions that `whole` has beyond `part`.
