@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use cartwheel_core::bucket::Props;
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
 use cartwheel_sim::report::{Judgement, Ruling};
-use cartwheel_sim::{BUILD, Scenario, application};
+use cartwheel_sim::{BUILD, Scenario, ScenarioFile, application};
 use serde::{Deserialize, Serialize};
 
 use self::progress::Progress;
@@ -79,6 +79,8 @@ pub struct Failure {
 struct Campaign<'a> {
     subject: &'a dyn Subject,
     settings: &'a Settings,
+    /// All variants of this scenario run with its further keys.
+    original: &'a ScenarioFile,
     types: Vec<(String, Props)>,
     progress: Progress,
 }
@@ -91,6 +93,7 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
     let campaign = Campaign {
         subject,
         settings,
+        original: &scenario,
         types: check(subject, &scenario)?,
         progress: Progress::new(&settings.test),
     };
@@ -132,6 +135,7 @@ fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Prop
 
 impl Campaign<'_> {
     fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+        let scenario = &self.original.with_base(scenario.clone());
         self.progress.of_seed(seed, || run(self.subject, &self.types, scenario, seed, story, None))
     }
 
@@ -236,10 +240,26 @@ impl Campaign<'_> {
         );
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let written = std::fs::create_dir_all(&self.settings.failures)
-            .and_then(|()| std::fs::write(&path, comment + "\n" + &small.to_file()));
+        let written = std::fs::create_dir_all(&self.settings.failures).and_then(|()| {
+            std::fs::write(&path, comment + "\n" + &self.original.with_base(small.clone()).to_file())
+        });
         written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
+        self.read_back(&path, outcome)
+            .map_err(|why| format!("WARNING       {} DOES NOT REPEAT THE RUN: {why}", path.display()))?;
         Ok(path)
+    }
+
+    fn read_back(&self, path: &Path, outcome: &Outcome) -> Result<(), String> {
+        let copy = cartwheel_scenarios::load_for_application(path)?;
+        let seed = copy.seed.unwrap_or(1);
+        let again = self
+            .progress
+            .of_seed(seed, || run(self.subject, &self.types, &copy, seed, Story::default(), None));
+        match [&again, outcome].map(|it| &it.report.trace_digest) {
+            [found, wanted] if found != wanted => Err(format!("its digest is {found}, and not {wanted}")),
+            _ if Kind::of(&again) != Kind::of(outcome) => Err("it does not fail in the same way".into()),
+            _ => Ok(()),
+        }
     }
 
     fn replay(&self, scenario: &Scenario, file: &Path) -> Result<Summary, Box<Failure>> {
@@ -286,6 +306,7 @@ impl Campaign<'_> {
         let mut cause = Cause::default();
         if let Some(Kind::Store(symptom)) = kind {
             cause = Cause::of_run(report, symptom, |on_recording| {
+                let scenario = &self.original.with_base(scenario.clone());
                 run(self.subject, &self.types, scenario, report.seed, Story::default(), Some(on_recording));
             });
         } else if let Some((who, mistake)) = &outcome.mistake {

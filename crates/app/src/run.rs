@@ -8,7 +8,7 @@ use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, Status};
 use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::trace::Recording;
-use cartwheel_sim::{Observers, Report, Scenario};
+use cartwheel_sim::{Observers, Report, Scenario, ScenarioFile};
 
 use crate::gateway::Gateway;
 use crate::program::{Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Subject, Task};
@@ -64,7 +64,7 @@ struct Run<'a> {
 pub fn run(
     subject: &dyn Subject,
     types: &[(String, Props)],
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     story: Story,
     on_recording: Option<&mut dyn FnMut(Recording)>,
@@ -86,7 +86,8 @@ pub fn run(
     };
     let mut observers = Observers::default();
     observers.on_recording = on_recording.map(|it| it as _);
-    let (report, spelled_out) = application::run(scenario, seed, &mut run, observers);
+    let (report, spelled_out) =
+        application::run_with_keys(scenario, &scenario.further, seed, &mut run, observers);
     let Run { mistake, tallies, story, .. } = run;
     Outcome { report, spelled_out, mistake, tallies, story }
 }

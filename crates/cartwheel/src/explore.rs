@@ -10,11 +10,11 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::cause::{Cause, Effort, explain, with_listed_faults};
+use cartwheel_sim::cause::{Cause, Effort};
 use cartwheel_sim::report::page::{Page, PageHead, events_json};
 use cartwheel_sim::report::{Counter, percent};
 use cartwheel_sim::trace::fault_name;
-use cartwheel_sim::{BUILD, Observers, Report, Scenario, run as simulate, run_observed, run_recorded};
+use cartwheel_sim::{BUILD, Observers, Report, ScenarioFile};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -47,9 +47,9 @@ pub struct Args {
 }
 
 struct Explorer {
-    scenario: Scenario,
+    scenario: ScenarioFile,
     /// The same run, with all its faults listed.
-    listed: Scenario,
+    listed: ScenarioFile,
     report: Report,
     page: Bytes,
     cause: OnceLock<Option<Cause>>,
@@ -67,7 +67,7 @@ struct Question {
 }
 
 pub fn run(args: Args) -> CommandResult {
-    let scenario = Scenario { flaw: args.flaw, ..scenario::load(&args.scenario)? };
+    let scenario = scenario::load(&args.scenario)?.with_flaw(args.flaw);
     let seed = args.seed.or(scenario.seed).unwrap_or(1);
     if args.save.exists() && !args.save.is_dir() {
         return Err(format!("--save {}: this is a file; allowed: a directory", args.save.display()).into());
@@ -76,12 +76,12 @@ pub fn run(args: Args) -> CommandResult {
     let report = with_progress(&scenario, |now_ns| {
         let mut observers = Observers::default();
         observers.now_ns = Some(now_ns);
-        run_observed(&scenario, seed, observers)
+        scenario.run_observed(seed, observers)
     });
     check_size(&report)?;
     let (listed, (_, recording)) = std::thread::scope(|scope| {
-        let listed = scope.spawn(|| with_listed_faults(&scenario, seed));
-        let recorded = run_recorded(&scenario, seed);
+        let listed = scope.spawn(|| scenario.with_listed_faults(seed));
+        let recorded = scenario.run_recorded(seed);
         (listed.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), recorded)
     });
     let faults = listed.fault.iter().map(|it| json!({ "name": fault_name(it), "at": it.at().ns() / 1_000 }));
@@ -127,26 +127,26 @@ impl Explorer {
                 // One core stays free for the reader's own questions.
                 let threads = crate::fuzz::threads(None).saturating_sub(1).max(1);
                 let effort = Effort { seeds: None, threads, may_continue: &|| true };
-                json!(self.cause.get_or_init(|| explain(&self.scenario, &self.report, &effort))).to_string()
+                json!(self.cause.get_or_init(|| self.scenario.explain(&self.report, &effort))).to_string()
             }
             "outcome" => {
-                let report = simulate(&changed, own_seed);
+                let report = changed.run(own_seed);
                 check_size(&report)?;
                 outcome(&report, &lines).to_string()
             }
             "events" => {
-                let (report, recording) = run_recorded(&changed, own_seed);
+                let (report, recording) = changed.run_recorded(own_seed);
                 let cause = json!(Cause::of_recording(&report, &recording));
                 format!(r#"{{"cause":{cause},"events":{}}}"#, events_json(&recording))
             }
-            "seed" => (simulate(&changed, own_seed.wrapping_add(*seed)).verdict != "green").to_string(),
+            "seed" => (changed.run(own_seed.wrapping_add(*seed)).verdict != "green").to_string(),
             "save" => self.save(changed, &lines)?.to_string(),
             _ => return Ok(None),
         }))
     }
 
-    fn save(&self, changed: Scenario, lines: &[String]) -> Result<Value, String> {
-        let report = simulate(&changed, self.report.seed);
+    fn save(&self, mut changed: ScenarioFile, lines: &[String]) -> Result<Value, String> {
+        let report = changed.run(self.report.seed);
         std::fs::create_dir_all(&self.directory).map_err(|error| cannot_write(&self.directory, &error))?;
         let stem = name_of_run(&report.scenario, report.seed);
         let create = |number: u32| {
@@ -167,9 +167,11 @@ impl Explorer {
         );
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let text = format!("{comment}\n{}", Scenario { name, about, ..changed }.to_file());
+        (changed.name, changed.about) = (name, about);
+        let text = format!("{comment}\n{}", changed.to_file());
         file.and_then(|mut file| file.write_all(text.as_bytes()))
             .map_err(|error| cannot_write(&path, &error))?;
+        crate::rerun::check(&path, &text, &changed, &report);
         print_line(&format!("saved         {replay}"));
         Ok(json!({ "file": path.display().to_string(), "replay": replay }))
     }

@@ -12,18 +12,18 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::corpus::Corpus;
-use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz_by, fuzz_with_corpus_by};
+use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz_by, fuzz_files_with_corpus};
 use cartwheel_sim::report::Counter;
-use cartwheel_sim::{BUILD, Report, Scenario};
+use cartwheel_sim::{BUILD, Report, ScenarioFile};
 
 use self::findings::{Failure, Findings, StopReason};
 use crate::files;
 use crate::output::{CommandResult, print_line, print_progress, progress_bar, shell_path};
-use crate::scenario;
 use crate::shrink::{self, shrink_within};
 use crate::sim::{flaws, swarm_scenario};
 use crate::watch::{self, OrderedLines, Watch};
 use crate::why::{self, WhyArgs};
+use crate::{rerun, scenario};
 
 #[derive(clap::Args)]
 #[command(
@@ -86,6 +86,9 @@ pub struct Args {
     json: bool,
 }
 
+/// The mutants that have failed, by their seeds.
+type Mutants = BTreeMap<u64, ScenarioFile>;
+
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
     args.scenario.iter().try_for_each(|path| files::protect_scenario(path, &args.junit))?;
@@ -97,16 +100,16 @@ pub fn run(args: &Args) -> CommandResult {
     }
     watch::catch_signals()?;
     let (began, watch) = (Instant::now(), Watch::default());
-    let (campaign, ProgressTotals { missed_faults, .. }) =
+    let (campaign, mutants, ProgressTotals { missed_faults, .. }) =
         search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    let mut findings = collect_findings(args, &campaign, missed_faults, began.elapsed());
+    let mut findings = collect_findings(args, &campaign, &mutants, missed_faults, began.elapsed());
     findings.unfinished = watch.unfinished();
     if !args.prints_data() {
         print_summary(args, &findings);
     } else if findings.stopped_by == Some(StopReason::Signal) {
         findings.stop_note().iter().for_each(print_progress);
     }
-    let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &mut findings);
+    let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &mutants, &mut findings);
     if args.json {
         print_line(&findings.to_json());
     }
@@ -131,6 +134,7 @@ impl Args {
 fn collect_findings<'a>(
     args: &Args,
     campaign: &'a Campaign,
+    mutants: &Mutants,
     missed_faults: BTreeMap<String, u64>,
     took: Duration,
 ) -> Findings<'a> {
@@ -138,8 +142,8 @@ fn collect_findings<'a>(
     let failures = campaign.failures.iter().map(|report| Failure {
         report,
         cause: findings::cause(report),
-        replay: replay_command(args, campaign.mutants.contains_key(&report.seed), report.seed),
-        mutant: campaign.mutants.get(&report.seed).map(Scenario::to_file),
+        replay: replay_command(args, mutants.contains_key(&report.seed), report.seed),
+        mutant: mutants.get(&report.seed).map(ScenarioFile::to_file),
         shrunk: None,
         why: None,
     });
@@ -166,18 +170,22 @@ fn collect_findings<'a>(
 /// The files include a small scenario for the first failure.
 fn write_files(
     args: &Args,
-    scenario: Option<&Scenario>,
+    scenario: Option<&ScenarioFile>,
     corpus: Option<&Corpus>,
+    mutants: &Mutants,
     findings: &mut Findings<'_>,
 ) -> Result<(), String> {
     let write_junit =
         |findings: &Findings<'_>| args.junit.as_deref().map_or(Ok(()), |path| junit::write(path, findings));
     save_corpus(args, corpus)?;
-    for (seed, mutant) in &findings.campaign.mutants {
-        files::write(
-            &mutant_path(args, *seed),
-            &format!("# Written by cartwheel {BUILD}.\n\n{}", mutant.to_file()),
-        )?;
+    for report in &findings.campaign.failures {
+        let Some(mutant) = mutants.get(&report.seed) else { continue };
+        let path = mutant_path(args, report.seed);
+        let text = format!("# Written by cartwheel {BUILD}.\n\n{}", mutant.to_file());
+        files::write(&path, &text)?;
+        if watch::signal().is_none() {
+            rerun::check(&path, &text, mutant, report);
+        }
     }
     // A CI system may kill this process while it shrinks. The report is therefore written before, and once more with the shrunk scenario. A
     // pipe gets only the final report.
@@ -186,7 +194,7 @@ fn write_files(
         write_junit(findings)?;
     }
     if let Some(failure) = findings.failures.first_mut().filter(|_| will_explain) {
-        shrink_and_explain(args, scenario, findings.campaign, failure)?;
+        shrink_and_explain(args, scenario, mutants, failure)?;
         write_junit(findings)?;
     }
     Ok(())
@@ -195,6 +203,12 @@ fn write_files(
 fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
     let (Some(corpus), Some(dir)) = (corpus, &args.corpus) else { return Ok(()) };
     let new = corpus.write_new(dir)?;
+    let mut checks = corpus.check_new(dir);
+    while watch::signal().is_none()
+        && let Some((path, result)) = checks.next()
+    {
+        result.unwrap_or_else(|why| rerun::warn(&path, &why));
+    }
     if !args.prints_data() {
         let (kept, covered, dir) = (corpus.kept().len(), corpus.covered(), dir.display());
         print_line(&format!(
@@ -207,32 +221,34 @@ fn save_corpus(args: &Args, corpus: Option<&Corpus>) -> Result<(), String> {
 /// The cause is that of the shrunk run, if there is one. A run that only misses an expected event has neither.
 fn shrink_and_explain(
     args: &Args,
-    scenario: Option<&Scenario>,
-    campaign: &Campaign,
+    scenario: Option<&ScenarioFile>,
+    mutants: &Mutants,
     failure: &mut Failure<'_>,
 ) -> Result<(), String> {
     let report = failure.report;
-    let failing = match campaign.mutants.get(&report.seed) {
-        Some(mutant) => Scenario { flaw: args.flaw, ..mutant.clone() },
+    let failing = match mutants.get(&report.seed) {
+        Some(mutant) => mutant.clone(),
         None => scenario_of_seed(args, scenario, report.seed),
     };
     let small = (!args.shrink.is_zero()).then(|| shrink_within(&failing, report.seed, args.shrink)).flatten();
     if let Some(result) = &small {
         let path = args.failures.join(format!("{}.toml", files::name_of_run(&report.scenario, report.seed)));
-        let file = failure.shrunk.insert(shrink::write(result, report.seed, args.flaw, &path)?);
+        let file = failure.shrunk.insert(shrink::write(&failing, report.seed, result, &path)?);
         if !args.prints_data() {
             shrink::print_summary(result, file);
         }
     }
-    let (scenario, report) = small.as_ref().map_or((&failing, report), |it| (&it.scenario, &it.report));
-    failure.why = args.why.explain(scenario, report);
+    failure.why = match small {
+        Some(small) => args.why.explain(&failing.with_base(small.scenario), &small.report),
+        None => args.why.explain(&failing, report),
+    };
     failure.why.iter().filter(|_| !args.prints_data()).for_each(|cause| print_line(&why::text(cause)));
     Ok(())
 }
 
-fn scenario_of_seed(args: &Args, scenario: Option<&Scenario>, seed: u64) -> Scenario {
+fn scenario_of_seed(args: &Args, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
     let swarm = || swarm_scenario(seed, args.data_types);
-    Scenario { flaw: args.flaw, ..scenario.cloned().unwrap_or_else(swarm) }
+    scenario.cloned().unwrap_or_else(swarm).with_flaw(args.flaw)
 }
 
 fn mutant_path(args: &Args, seed: u64) -> PathBuf {
@@ -241,10 +257,10 @@ fn mutant_path(args: &Args, seed: u64) -> PathBuf {
 
 fn search(
     args: &Args,
-    scenario: Option<&Scenario>,
+    scenario: Option<&ScenarioFile>,
     corpus: Option<&mut Corpus>,
     watch: &Watch,
-) -> (Campaign, ProgressTotals) {
+) -> (Campaign, Mutants, ProgressTotals) {
     let shard = args.shard.unwrap_or(Shard::WHOLE);
     let seeds = shard.seeds(args.seeds.clone());
     let template = "{bar:30} {pos}/{len} seeds, {per_sec}, {msg}, {eta} left";
@@ -255,7 +271,7 @@ fn search(
     let threads = threads(args.threads);
     let new_scenario = |seed| scenario_of_seed(args, scenario, seed);
     let digests = Mutex::new(OrderedLines::new(seeds.clone()));
-    let run = |scenario: &Scenario, seed| {
+    let run = |scenario: &ScenarioFile, seed| {
         let report = watch.run(&format!("seed {seed}"), scenario, seed)?;
         if !report.expectations_hold {
             // The file of a mutant is written only at the end.
@@ -289,15 +305,18 @@ fn search(
         }
         end.is_none_or(|end| Instant::now() < end)
     };
-    let campaign = watch.during(&bar, || match corpus {
+    let (campaign, mutants) = watch.during(&bar, || match corpus {
         Some(corpus) => {
-            fuzz_with_corpus_by(seeds, threads, on_failure, corpus, new_scenario, run, after_each)
+            fuzz_files_with_corpus(seeds, threads, on_failure, corpus, new_scenario, run, after_each)
         }
-        None => fuzz_by(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
+        None => (
+            fuzz_by(seeds, threads, on_failure, |seed| run(&new_scenario(seed), seed), after_each),
+            Mutants::new(),
+        ),
     });
     bar.finish_and_clear();
     digests.into_inner().into_iter().for_each(OrderedLines::finish);
-    (campaign, totals.into_inner().unwrap_or_default())
+    (campaign, mutants, totals.into_inner().unwrap_or_default())
 }
 
 #[derive(Default)]

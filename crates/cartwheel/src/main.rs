@@ -22,6 +22,7 @@ mod read_back;
 mod real;
 mod record;
 mod replay;
+mod rerun;
 mod restore;
 mod security;
 mod serve;

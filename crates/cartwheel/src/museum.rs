@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::Scenario;
-use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find, show};
+use cartwheel_sim::ScenarioFile;
+use cartwheel_sim::museum::{PlantedBugResult, SearchResult, find};
 use serde::Serialize;
 
 use crate::fuzz::threads;
@@ -56,14 +56,14 @@ pub fn run(args: &Args) -> CommandResult {
         Some(directory) => scenario::load_all(directory)?,
         None => scenario::load_folder(Path::new("museum"))?,
     };
-    let wanted = |scenario: &&Scenario| {
+    let wanted = |scenario: &&ScenarioFile| {
         let flaw = scenario.museum.as_ref().map(|museum| &museum.flaw);
         args.flaw.is_none_or(|only| flaw == Some(&only.to_string()))
     };
     // The scenarios take seconds, and the swarm can take minutes. So all scenarios run first.
-    let timed_show = |scenario: &Scenario| {
+    let timed_show = |scenario: &ScenarioFile| {
         let began = Instant::now();
-        Some((show(scenario)?, began.elapsed()))
+        Some((scenario.show_planted_bug()?, began.elapsed()))
     };
     let results: Vec<TimedResult> = scenarios.iter().filter(wanted).filter_map(timed_show).collect();
     if results.is_empty() {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cartwheel_sim::{OperationRow, Scenario};
+use cartwheel_sim::{OperationRow, ScenarioFile};
 
 use crate::data_file::TableFile;
 use crate::data_file::frame::{Cell, Column, Kind, count};
@@ -30,7 +30,7 @@ const FIELDS: [Field; 15] = [
     }),
 ];
 
-pub fn create(path: &Path, scenario: &Scenario, seed: u64) -> Result<TableFile, String> {
+pub fn create(path: &Path, scenario: &ScenarioFile, seed: u64) -> Result<TableFile, String> {
     let columns: Vec<Column> = FIELDS.iter().map(|(name, kind, _)| Column::new(*name, *kind)).collect();
     let metadata = [
         ("version", cartwheel_sim::BUILD.to_owned()),

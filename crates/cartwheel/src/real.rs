@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cartwheel_real::{NetworkKind, Options, PlayError, Report, play};
-use cartwheel_sim::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::Span;
 
 use crate::files::name_of_run;
@@ -49,7 +49,7 @@ pub struct Args {
 
 pub fn run(args: &Args) -> CommandResult {
     let scenarios = args.scenarios.iter().map(|path| Ok(with_duration(scenario::load(path)?, args.duration)));
-    let scenarios: Vec<Scenario> = scenarios.collect::<Result<_, String>>()?;
+    let scenarios: Vec<ScenarioFile> = scenarios.collect::<Result<_, String>>()?;
     let network = if args.loopback { NetworkKind::Loopback } else { NetworkKind::detect() };
     if network == NetworkKind::Loopback && !args.loopback {
         print_progress(
@@ -66,7 +66,7 @@ pub fn run(args: &Args) -> CommandResult {
     Ok(ExitCode::from(u8::from(!all_green)))
 }
 
-fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) -> Scenario {
+fn with_duration(mut scenario: ScenarioFile, duration: Option<std::time::Duration>) -> ScenarioFile {
     if let Some(duration) = duration {
         scenario.duration = Span::from_ns(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
         scenario.expect.happened.clear();
@@ -74,7 +74,7 @@ fn with_duration(mut scenario: Scenario, duration: Option<std::time::Duration>) 
     scenario
 }
 
-fn play_once(args: &Args, scenario: &Scenario, seed: u64, network: NetworkKind) -> Result<bool, String> {
+fn play_once(args: &Args, scenario: &ScenarioFile, seed: u64, network: NetworkKind) -> Result<bool, String> {
     let mut temporary = None;
     let dir = match &args.dir {
         Some(dir) if args.times > 1 || args.scenarios.len() > 1 => {

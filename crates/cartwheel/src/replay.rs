@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::Scenario;
 use cartwheel_sim::replay::Question;
 use cartwheel_sim::scenario::Span;
 
@@ -70,8 +69,9 @@ pub fn run(args: &Args) -> CommandResult {
         None => None,
     };
     let question = Question { until, key: args.key.clone(), node: args.node.clone() };
-    let scenario = Scenario { flaw: args.flaw, ..scenario };
-    let (situation, recording) = cartwheel_sim::replay(&scenario, seed, &question)
+    let scenario = scenario.with_flaw(args.flaw);
+    let (situation, recording) = scenario
+        .replay(seed, &question)
         .map_err(|error| format!("{}, seed {seed}: {error}", path.display()))?;
     print_report(&situation, args.json);
     trace.map_or(Ok(()), |trace| trace.write(&recording))?;

@@ -6,14 +6,14 @@ use std::sync::Once;
 use std::time::{Duration, Instant};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::shrink::{ShrinkResult, shrink};
-use cartwheel_sim::{BUILD, Scenario, run as simulate};
+use cartwheel_sim::shrink::ShrinkResult;
+use cartwheel_sim::{BUILD, ScenarioFile};
 use serde::Serialize;
 
 use crate::output::{CommandResult, counted, print_line, print_progress, progress_bar, shell_path};
 use crate::sim::{self, flaws};
 use crate::why::{self, WhyArgs};
-use crate::{files, scenario, watch};
+use crate::{files, rerun, scenario, watch};
 
 #[derive(clap::Args)]
 #[command(
@@ -47,21 +47,23 @@ pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
     let seed = args.seed.or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed)).unwrap_or(1);
     let swarm = || sim::swarm_scenario(seed, args.data_types);
-    let scenario = Scenario { flaw: args.flaw, ..scenario.unwrap_or_else(swarm) };
+    let scenario = scenario.unwrap_or_else(swarm).with_flaw(args.flaw);
     let Some(result) = shrink_within(&scenario, seed, args.budget) else {
         print_line(&format!("seed {seed} of {} does not fail: there is nothing to shrink", scenario.name));
         return Ok(ExitCode::FAILURE);
     };
-    print_summary(&result, &write(&result, seed, args.flaw, &args.output)?);
-    args.why.explain(&result.scenario, &result.report).inspect(|cause| print_line(&why::text(cause)));
+    print_summary(&result, &write(&scenario, seed, &result, &args.output)?);
+    args.why
+        .explain(&scenario.with_base(result.scenario), &result.report)
+        .inspect(|cause| print_line(&why::text(cause)));
     Ok(ExitCode::SUCCESS)
 }
 
-pub fn shrink_within(scenario: &Scenario, seed: u64, budget: Duration) -> Option<ShrinkResult> {
+pub fn shrink_within(scenario: &ScenarioFile, seed: u64, budget: Duration) -> Option<ShrinkResult> {
     let bar = progress_bar(None, "{spinner} shrinking seed {msg}: {pos} runs, {elapsed}");
     bar.set_message(seed.to_string());
     let (end, catching) = (Instant::now().checked_add(budget), Once::new());
-    let result = shrink(scenario, seed, &|| {
+    let result = scenario.shrink(seed, &|| {
         // Until the first run has ended, there is nothing to write, so a signal may end the process.
         catching.call_once(|| _ = watch::catch_signals());
         bar.inc(1);
@@ -81,20 +83,24 @@ pub struct ShrunkFile {
     pub file: String,
     pub replay: String,
     pub scenario: String,
+    /// The file does not repeat the run, for this reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub differs: Option<String>,
 }
 
 pub fn write(
-    result: &ShrinkResult,
+    original: &ScenarioFile,
     seed: u64,
-    flaw: Option<Flaw>,
+    result: &ShrinkResult,
     path: &Path,
 ) -> Result<ShrunkFile, String> {
     let ShrinkResult { scenario, report, symptom, .. } = result;
-    let with = flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
+    let mut scenario = original.with_base(scenario.clone());
+    let with = scenario.flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
     let replay = format!("cartwheel sim run {}{with}", shell_path(path));
     let mut about_failure = format!("{}.\n", symptom.cause(report));
-    let is_green_without = || simulate(&Scenario { flaw: None, ..scenario.clone() }, seed).expectations_hold;
-    if let Some(flaw) = flaw.filter(|_| is_green_without()) {
+    let is_green_without = || scenario.clone().with_flaw(None).run(report.seed).expectations_hold;
+    if let Some(flaw) = scenario.flaw.filter(|_| is_green_without()) {
         about_failure += &format!("Only with the planted bug {flaw}: without it, this scenario is green.\n");
     }
     about_failure += &format!("Written by cartwheel {BUILD}.\nReplay: {replay}");
@@ -102,9 +108,11 @@ pub fn write(
     let name =
         path.file_stem().map_or_else(|| scenario.name.clone(), |name| name.to_string_lossy().into_owned());
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
-    let text = format!("{comment}\n{}", Scenario { name, about, ..scenario.clone() }.to_file());
+    (scenario.name, scenario.about) = (name, about);
+    let text = format!("{comment}\n{}", scenario.to_file());
     files::write(path, &text)?;
-    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text })
+    let differs = rerun::check(path, &text, &scenario, report);
+    Ok(ShrunkFile { file: path.display().to_string(), replay, scenario: text, differs })
 }
 
 pub fn print_summary(result: &ShrinkResult, file: &ShrunkFile) {

@@ -9,7 +9,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::cause::Sentence;
 use cartwheel_sim::report::page;
 use cartwheel_sim::trace::Recording;
-use cartwheel_sim::{Observers, OperationRow, Report, Scenario, swarm};
+use cartwheel_sim::{Observers, OperationRow, Report, ScenarioFile, swarm};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
 use crate::output::{CommandResult, print_line, print_progress, print_success, progress_bar, to_json};
@@ -99,8 +99,9 @@ pub fn run(command: Command) -> CommandResult {
             print_success(&table)
         }
         Command::Swarm { seed, data_types, show: true, .. } => {
-            let scenario = Scenario { seed: Some(seed), ..swarm_scenario(seed, data_types) };
-            print_success(&toml::to_string(&scenario)?.trim_end())
+            let mut scenario = swarm_scenario(seed, data_types);
+            scenario.seed = Some(seed);
+            print_success(&scenario.to_file_with_defaults().trim_end())
         }
         Command::Swarm { seed, data_types, show: false, output } => {
             run_scenario(swarm_scenario(seed, data_types), seed, &output)
@@ -108,8 +109,8 @@ pub fn run(command: Command) -> CommandResult {
     }
 }
 
-pub fn swarm_scenario(seed: u64, data_types: bool) -> Scenario {
-    if data_types { swarm::data_types(seed) } else { swarm::scenario(seed) }
+pub fn swarm_scenario(seed: u64, data_types: bool) -> ScenarioFile {
+    if data_types { swarm::data_types_file(seed) } else { swarm::file(seed) }
 }
 
 #[derive(serde::Serialize)]
@@ -120,8 +121,8 @@ struct Explained<'a> {
     why: Option<&'a [Sentence]>,
 }
 
-fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandResult {
-    let scenario = Scenario { flaw: output.flaw, ..scenario };
+fn run_scenario(scenario: ScenarioFile, seed: u64, output: &OutputArgs) -> CommandResult {
+    let scenario = scenario.with_flaw(output.flaw);
     let (report, recording) =
         with_progress(&scenario, |now_ns| run_and_write(&scenario, seed, output, now_ns))?;
     let explain = || output.why.explain(&scenario, &report);
@@ -143,7 +144,7 @@ fn run_scenario(scenario: Scenario, seed: u64, output: &OutputArgs) -> CommandRe
 
 /// After an error, a file gets nothing more. The run goes on, because nothing can stop it.
 fn run_and_write(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     output: &OutputArgs,
     now_ns: &AtomicU64,
@@ -170,7 +171,7 @@ fn run_and_write(
     observers.wants_whole_recording = output.report.is_some();
     observers.on_operation = has_table.then_some(&mut on_operation);
     observers.on_recording = (has_trace || output.report.is_some()).then_some(&mut on_recording);
-    let report = cartwheel_sim::run_observed(scenario, seed, observers);
+    let report = scenario.run_observed(seed, observers);
     table_written.and(trace_written)?;
     trace.map_or(Ok(()), |trace| trace.finish())?;
     if let Some((table, path)) = table.zip(output.operations.as_ref()) {
@@ -182,7 +183,7 @@ fn run_and_write(
 }
 
 /// `run` stores its simulated time. The progress bar appears only if it takes longer than [`PROGRESS_DELAY`].
-pub fn with_progress<T: Send>(scenario: &Scenario, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
+pub fn with_progress<T: Send>(scenario: &ScenarioFile, run: impl FnOnce(&AtomicU64) -> T + Send) -> T {
     let now_ns = AtomicU64::new(0);
     std::thread::scope(|scope| {
         let running = scope.spawn(|| run(&now_ns));

@@ -6,7 +6,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use cartwheel_sim::{Observers, Report, Scenario, run_observed};
+use cartwheel_sim::{Observers, Report, ScenarioFile};
 use indicatif::ProgressBar;
 use signal_hook::consts::{SIGINT, SIGTERM};
 use signal_hook::{flag, low_level};
@@ -58,7 +58,7 @@ impl Watch {
     }
 
     /// Returns `None` if a signal has stopped the campaign.
-    pub fn run(&self, name: &str, scenario: &Scenario, seed: u64) -> Option<Report> {
+    pub fn run(&self, name: &str, scenario: &ScenarioFile, seed: u64) -> Option<Report> {
         if signal().is_some() {
             return None;
         }
@@ -68,7 +68,7 @@ impl Watch {
         let mut observers = Observers::default();
         (observers.now_ns, observers.is_stopped) = (Some(&*simulated_ns), Some(&**IS_STOPPED));
         self.running().insert(name.into(), running);
-        let report = Some(run_observed(scenario, seed, observers)).filter(|_| signal().is_none())?;
+        let report = Some(scenario.run_observed(seed, observers)).filter(|_| signal().is_none())?;
         self.running().remove(name);
         Some(report)
     }

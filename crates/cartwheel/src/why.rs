@@ -1,7 +1,7 @@
 //! Explains a failure for the commands that report one.
 
-use cartwheel_sim::cause::{Cause, Effort, explain};
-use cartwheel_sim::{Report, Scenario};
+use cartwheel_sim::cause::{Cause, Effort};
+use cartwheel_sim::{Report, ScenarioFile};
 
 use crate::fuzz::threads;
 use crate::output::progress_bar;
@@ -17,14 +17,14 @@ pub struct WhyArgs {
 
 impl WhyArgs {
     /// Returns `None` if nothing is broken.
-    pub fn explain(self, scenario: &Scenario, report: &Report) -> Option<Cause> {
+    pub fn explain(self, scenario: &ScenarioFile, report: &Report) -> Option<Cause> {
         let bar = progress_bar(None, "{spinner} asking why: {pos} runs, {elapsed}; --why-seeds 0 skips this");
         let may_continue = || {
             bar.inc(1);
             watch::signal().is_none()
         };
         let effort = Effort { seeds: self.why_seeds, threads: threads(None), may_continue: &may_continue };
-        let cause = explain(scenario, report, &effort);
+        let cause = scenario.explain(report, &effort);
         bar.finish_and_clear();
         cause
     }

@@ -183,3 +183,23 @@ fn a_seed_of_the_swarm_of_data_types_can_be_shrunk() {
     let scenario = std::fs::read_to_string(directory.path().join("shrunk.toml")).unwrap();
     assert!(scenario.contains("[workload.data_types]"), "{scenario}");
 }
+
+#[test]
+fn all_files_of_a_campaign_keep_the_further_keys_and_repeat_their_runs() {
+    const KEY: &str = "storage_wait_max = \"123ms\"";
+    let directory = directory();
+    let dir = directory.path();
+    std::fs::write(dir.join(FILE), scenario().replace("[cluster]", &format!("[cluster]\n{KEY}"))).unwrap();
+    // The second campaign mutates what the first has kept.
+    for seeds in ["0..1", "1..6"] {
+        let options = ["--seeds", seeds, "--corpus", "corpus", "--shrink", "200ms", "--why-seeds", "0"];
+        let stderr = text(cartwheel(dir, &[&RED[..], &options].concat()).stderr);
+        assert!(!stderr.contains("WARNING"), "{stderr}");
+    }
+    let entries = ["corpus", "fuzz-failures"].map(|name| std::fs::read_dir(dir.join(name)).unwrap());
+    let files: Vec<_> = entries.into_iter().flatten().map(|entry| entry.unwrap().path()).collect();
+    assert!(files.iter().any(|file| file.to_string_lossy().contains("mutant-")), "{files:?}");
+    for file in files {
+        assert!(std::fs::read_to_string(&file).unwrap().contains(KEY), "{}", file.display());
+    }
+}

@@ -33,7 +33,7 @@ mod test_cluster;
 use std::io;
 use std::path::PathBuf;
 
-use cartwheel_sim::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::streams::{Component, Streams};
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -74,7 +74,7 @@ impl PlayError {
 /// Blocks until the scenario has ended and the cluster has nothing left to do. `progress` is
 /// called with a line of text for each event. Mistakes of the nodes appear in the report, and do not cause an error.
 pub fn play(
-    scenario: &Scenario,
+    scenario: &ScenarioFile,
     seed: u64,
     options: &Options,
     progress: &dyn Fn(&str),

@@ -3,9 +3,9 @@ use std::time::{Duration, Instant};
 
 use cartwheel_core::membership::Share;
 use cartwheel_node::{ClusterReport, ConfigFile, Member, QuorumSetting, ReadPolicySetting, Report};
-use cartwheel_sim::Scenario;
 use cartwheel_sim::scenario::{Fault, KindSpec, NemesisSpec, ReadPolicySpec, Span};
 use cartwheel_sim::streams::{Component, Streams};
+use cartwheel_sim::{Scenario, ScenarioFile};
 use tokio::time::sleep;
 
 use crate::network::Network;
@@ -68,7 +68,11 @@ pub fn check(scenario: &Scenario) -> Result<(), PlayError> {
 }
 
 impl TestCluster {
-    pub async fn start(scenario: &Scenario, options: &Options, network: Network) -> Result<Self, PlayError> {
+    pub async fn start(
+        scenario: &ScenarioFile,
+        options: &Options,
+        network: Network,
+    ) -> Result<Self, PlayError> {
         let dir = &options.dir;
         if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
             let source = std::io::Error::other("not empty; name another with --dir, or remove it");
@@ -146,7 +150,7 @@ impl TestCluster {
 }
 
 /// `number` counts from 0.
-fn config(scenario: &Scenario, network: &Network, number: u32) -> ConfigFile {
+fn config(scenario: &ScenarioFile, network: &Network, number: u32) -> ConfigFile {
     let name = |number: u32| format!("n{}", number + 1);
     let member = |(number, Share { weight, zone })| Member {
         weight: Some(weight),
@@ -183,6 +187,12 @@ fn config(scenario: &Scenario, network: &Network, number: u32) -> ConfigFile {
         siblings_bytes_max: cluster.siblings_bytes_max,
         past_entries_max: Some(cluster.past_entries_max),
         suspect_after: Some(cluster.suspect_after),
+        fallbacks_fill_reads: scenario.further.cluster.fallbacks_fill_reads,
+        storage_wait_max_ms: scenario
+            .further
+            .cluster
+            .storage_wait_max
+            .map(|wait| wait.ns().div_ceil(1_000_000)),
         ..file
     }
 }

@@ -10,14 +10,14 @@
 //!     workload.cart = { clients = 3, carts = 2, think = { fixed = { value = "50ms" } } }
 //!     fault = [{ crash = { at = "500ms", lasts = "1s", node = 1 } }]
 //! "#;
-//! let scenario = cartwheel_sim::Scenario::parse("crash.toml", text)?;
-//! let report = cartwheel_sim::run(&scenario, 42);
+//! let scenario = cartwheel_sim::ScenarioFile::parse("crash.toml", text)?;
+//! let report = scenario.run(42);
 //! assert!(report.acked_writes > 0 && report.lost_writes == 0);
-//! assert_eq!(report.trace_digest, cartwheel_sim::run(&scenario, 42).trace_digest);
+//! assert_eq!(report.trace_digest, scenario.run(42).trace_digest);
 //! # Ok::<(), cartwheel_sim::ScenarioError>(())
 //! ```
 //!
-//! [`run`] takes a [`Scenario`] and a seed, and returns a [`Report`]. [`run_observed`] also passes what happens to
+//! [`ScenarioFile::run`] takes a seed, and returns a [`Report`]. [`ScenarioFile::run_observed`] also passes what happens to
 //! [`Observers`]. The crate has three parts:
 //!
 //! - `scenario` reads, writes and checks scenario files. It uses neither of the other parts.
@@ -27,6 +27,7 @@
 //! - `views` contains what a run leaves for people and for other tools: a [`report`], a [`trace`], a
 //!   [`replay`](mod@replay).
 
+mod base_scenario;
 mod former_names;
 mod node_index;
 #[warn(missing_docs)]
@@ -37,13 +38,13 @@ mod views;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::former_names::{Lived, Moment, run_heard, run_watched};
-pub use scenario::{Promise, Scenario, ScenarioError, latency};
+pub use base_scenario::{replay, run, run_and_spell_out, run_observed, run_recorded};
+pub use scenario::{Promise, Scenario, ScenarioError, ScenarioFile, latency};
 #[doc(hidden)]
 pub use simulator::application;
 pub use simulator::search::{corpus, fuzz, museum, shrink, swarm};
 pub use simulator::{NodeEvent, NodeStep, Observers, StepCause};
 pub use simulator::{nemesis, streams, workload};
-pub use simulator::{replay, run, run_and_spell_out, run_observed, run_recorded};
 #[doc(hidden)]
 pub use views::cause;
 pub use views::operations::{OperationRow, Staleness};

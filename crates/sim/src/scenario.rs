@@ -6,6 +6,7 @@ mod counter;
 mod expect;
 mod expiry;
 mod faults;
+mod file;
 mod first_ring;
 pub mod latency;
 mod nemesis;
@@ -31,6 +32,7 @@ pub use counter::Counter;
 pub use expect::ExpectSpec;
 pub use expiry::ExpirySpec;
 pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
+pub use file::{FurtherClusterKeys, FurtherKeys, ScenarioFile};
 pub(crate) use first_ring::share;
 pub use latency::Latency;
 pub use nemesis::{FaultKind, NemesisSpec};
@@ -44,7 +46,7 @@ pub use workload::{
     ArrivalSpec, ContextSpec, KindSpec, Mix, PopularitySpec, RequestMix, TypeSpec, UnusualVisit, WorkloadSpec,
 };
 
-/// Each field is a key or a section of a scenario file. [`Self::load`] reads such a file, and checks its values.
+/// Each field is a key or a section of a scenario file. A [`ScenarioFile`] has these keys and all others.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {

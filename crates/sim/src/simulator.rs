@@ -38,46 +38,56 @@ pub(crate) use self::nodes::clock::since_epoch;
 use self::observers::Audience;
 use self::observers::meter::Meter;
 use self::observers::recorder::Recorder;
-pub use self::observers::snapshot::replay;
 pub use self::observers::{NodeEvent, NodeStep, Observers, StepCause};
 use self::operator::Operator;
 use self::oracle::{ClusterSnapshot, Oracle};
 use self::streams::Streams;
 use self::workload::Clients;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
+use crate::scenario::{FurtherKeys, Scenario, ScenarioFile};
 use crate::views::report::Report;
 use crate::views::trace::Recording;
 
-/// Simulates the whole run. The same scenario and seed give the same report on every machine.
-pub fn run(scenario: &Scenario, seed: u64) -> Report {
-    run_observed(scenario, seed, Observers::default())
+impl ScenarioFile {
+    /// Simulates the whole run. The same scenario and seed give the same report on every machine.
+    pub fn run(&self, seed: u64) -> Report {
+        self.run_observed(seed, Observers::default())
+    }
+
+    /// Runs the scenario like [`Self::run`], and calls the observers.
+    pub fn run_observed<'a>(&'a self, seed: u64, observers: Observers<'a>) -> Report {
+        simulate(self, &self.further, seed, observers)
+    }
+
+    /// Calls [`Self::run_observed`], and returns the whole recording with the report.
+    pub fn run_recorded(&self, seed: u64) -> (Report, Recording) {
+        let mut recording = Recording::default();
+        let mut keep = |whole| recording = whole;
+        let observers =
+            Observers { on_recording: Some(&mut keep), wants_whole_recording: true, ..Observers::default() };
+        (self.run_observed(seed, observers), recording)
+    }
+
+    /// Calls [`Self::run_observed`], and also returns an explicit scenario, which lists every visit and fault with its
+    /// time. When that runs, only the network, the disks and the nodes still use random numbers. The puts that load the keys of a
+    /// YCSB workload are ordinary visits there, so they count in the figures of the clients.
+    pub fn run_and_spell_out(&self, seed: u64) -> (Report, Self) {
+        let mut explicit = None;
+        let mut keep = |scenario| explicit = Some(self.with_base(scenario));
+        let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
+        (self.run_observed(seed, observers), explicit.expect("every run passes its explicit scenario on"))
+    }
 }
 
-/// Runs `scenario` like [`run`], and calls the observers.
-pub fn run_observed<'a>(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Report {
-    let mut simulator = Simulator::new(scenario, seed, observers);
+pub(crate) fn simulate<'a>(
+    scenario: &'a Scenario,
+    further: &FurtherKeys,
+    seed: u64,
+    observers: Observers<'a>,
+) -> Report {
+    let mut simulator = Simulator::new(scenario, further, seed, observers);
     simulator.run();
     simulator.finish(seed)
-}
-
-/// Calls [`run_observed`], and returns the whole recording with the report.
-pub fn run_recorded(scenario: &Scenario, seed: u64) -> (Report, Recording) {
-    let mut recording = Recording::default();
-    let mut keep = |whole| recording = whole;
-    let observers =
-        Observers { on_recording: Some(&mut keep), wants_whole_recording: true, ..Observers::default() };
-    (run_observed(scenario, seed, observers), recording)
-}
-
-/// Calls [`run_observed`], and also returns an explicit scenario, which lists every visit and fault with its
-/// time. When that runs, only the network, the disks and the nodes still use random numbers. The puts that load the keys of a
-/// YCSB workload are ordinary visits there, so they count in the figures of the clients.
-pub fn run_and_spell_out(scenario: &Scenario, seed: u64) -> (Report, Scenario) {
-    let mut explicit = None;
-    let mut keep = |scenario| explicit = Some(scenario);
-    let observers = Observers { on_explicit_scenario: Some(&mut keep), ..Observers::default() };
-    (run_observed(scenario, seed, observers), explicit.expect("every run passes its explicit scenario on"))
 }
 
 struct Simulator<'a> {
@@ -99,9 +109,9 @@ struct Simulator<'a> {
 }
 
 impl<'a> Simulator<'a> {
-    fn new(scenario: &'a Scenario, seed: u64, observers: Observers<'a>) -> Self {
+    fn new(scenario: &'a Scenario, further: &FurtherKeys, seed: u64, observers: Observers<'a>) -> Self {
         let streams = Streams::new(seed);
-        let nodes = Nodes::new(scenario, streams);
+        let nodes = Nodes::new(scenario, further, streams);
         let mut clients = Clients::of(scenario, streams);
         clients.forgets_visits = observers.on_explicit_scenario.is_none();
         Self {

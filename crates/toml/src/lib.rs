@@ -3,6 +3,7 @@
 mod source;
 
 use serde::de::DeserializeOwned;
+use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use self::source::{Source, ValueError};
@@ -17,12 +18,47 @@ pub enum Mistake {
 }
 
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Mistake> {
+    deserialize(document(text)?)
+}
+
+/// Reads two types from one file. The second gets the keys at `paths`, each a section and a key, and the first gets all others.
+pub fn parse_split<A: DeserializeOwned, B: DeserializeOwned>(
+    text: &str,
+    paths: &[(&str, &str)],
+) -> Result<(A, B), Mistake> {
+    let (mut first, mut second) = (document(text)?, DeTable::new());
+    let keys_of =
+        |section: &str| Vec::from_iter(paths.iter().filter(|path| path.0 == section).map(|path| path.1));
+    for (name, section) in first.iter_mut() {
+        let span = section.span();
+        if let DeValue::Table(values) = section.get_mut() {
+            let taken: DeTable<'_> =
+                keys_of(name.get_ref()).into_iter().filter_map(|key| values.remove_entry(key)).collect();
+            if !taken.is_empty() {
+                second.insert(name.clone(), Spanned::new(span, DeValue::Table(taken)));
+            }
+        }
+    }
+    let first = A::deserialize(Source(&DeValue::Table(first))).map_err(|error| {
+        let (path, mut message) = (error.path(), error.message);
+        if let Some((section, _)) = path.rsplit_once('.').filter(|_| error.is_unknown_key) {
+            message.extend(keys_of(section).iter().map(|key| format!(", `{key}`")));
+        }
+        Mistake::Value { path, message }
+    })?;
+    Ok((first, deserialize(second)?))
+}
+
+fn document(text: &str) -> Result<DeTable<'_>, Mistake> {
     let document = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
         Mistake::Syntax { line: line_of(text, start), message: one_line(error.message()) }
     })?;
-    let document = DeValue::Table(document.into_inner());
-    T::deserialize(Source(&document))
+    Ok(document.into_inner())
+}
+
+fn deserialize<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Mistake> {
+    T::deserialize(Source(&DeValue::Table(document)))
         .map_err(|error: ValueError| Mistake::Value { path: error.path(), message: error.message })
 }
 

@@ -21,6 +21,8 @@ pub struct ValueError {
     /// The keys and indexes that lead to the value, in reverse order: `.node`, `.crash`, `[1]`, `.fault`.
     steps: Vec<String>,
     pub message: String,
+    /// The message ends with the list of the allowed keys.
+    pub is_unknown_key: bool,
 }
 
 impl ValueError {
@@ -41,7 +43,11 @@ impl ValueError {
 
 impl Error for ValueError {
     fn custom<T: Display>(message: T) -> Self {
-        Self { steps: Vec::new(), message: message.to_string() }
+        Self { steps: Vec::new(), message: message.to_string(), is_unknown_key: false }
+    }
+
+    fn unknown_field(field: &str, expected: &'static [&'static str]) -> Self {
+        Self { is_unknown_key: true, ..Self::custom(serde::de::value::Error::unknown_field(field, expected)) }
     }
 }
 

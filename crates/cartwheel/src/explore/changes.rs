@@ -1,6 +1,6 @@
 //! Applies the changes of a "what if" to a scenario.
 
-use cartwheel_sim::Scenario;
+use cartwheel_sim::ScenarioFile;
 use cartwheel_sim::scenario::{Fault, Probability, Span};
 use cartwheel_sim::trace::fault_name;
 use serde::Deserialize;
@@ -24,7 +24,7 @@ pub struct Strike {
 }
 
 /// Returns the changed scenario, and each change in words.
-pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<String>), String> {
+pub fn apply(original: &ScenarioFile, changes: &[Change]) -> Result<(ScenarioFile, Vec<String>), String> {
     let mut faults: Vec<Option<Fault>> = original.fault.iter().cloned().map(Some).collect();
     let time = |us: u64| match Span::from_ns(us.saturating_mul(1_000)) {
         at if at < original.duration => Ok(at),
@@ -64,12 +64,13 @@ pub fn apply(original: &Scenario, changes: &[Change]) -> Result<(Scenario, Vec<S
         faults.push(new);
         lines.push(line);
     }
-    let mut changed =
-        Scenario { fault: faults.into_iter().flatten().collect(), museum: None, ..original.clone() };
+    let mut changed = original.clone();
+    changed.fault = faults.into_iter().flatten().collect();
+    changed.museum = None;
     // These minimums are about the faults of the original.
     changed.expect.happened.clear();
     changed.expect.availability_min = Probability::default();
-    Scenario::parse("what-if.toml", &changed.to_file())
+    ScenarioFile::parse("what-if.toml", &changed.to_file())
         .map_err(|error| format!("The changed scenario is not valid: {error}"))?;
     Ok((changed, lines))
 }

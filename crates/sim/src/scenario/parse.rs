@@ -1,13 +1,13 @@
 //! Reads scenario files. Each mistake is reported in one line that names the place, the problem and the allowed values.
 //!
-//! The keys of a file are the fields of [`Scenario`] and of its parts, which serde reads.
+//! The keys of a file are the fields of [`Scenario`], of [`FurtherKeys`] and of their parts, which serde reads.
 
 use std::fmt;
 use std::path::Path;
 
 use cartwheel_toml::{Mistake, find_line};
 
-use super::Scenario;
+use super::{FurtherKeys, Scenario, ScenarioFile};
 
 /// The error is printed as `FILE:LINE: KEY: MESSAGE`. The line and the key are omitted if they are unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -31,46 +31,77 @@ impl fmt::Display for ScenarioError {
     }
 }
 
-impl Scenario {
+impl ScenarioError {
+    fn at_key(file: &str, text: &str, key: String, message: String) -> Self {
+        Self { file: file.to_string(), line: find_line(text, &key), key, message }
+    }
+
+    fn of_mistake(file: &str, text: &str, mistake: Mistake) -> Self {
+        match mistake {
+            Mistake::Syntax { line, message } => Self {
+                file: file.to_string(),
+                line: Some(line),
+                key: String::new(),
+                message: in_terms_of_toml(&message),
+            },
+            Mistake::Value { path, message } => Self::at_key(file, text, path, in_terms_of_toml(&message)),
+        }
+    }
+}
+
+impl ScenarioFile {
     /// Checks the values like [`Self::parse`]. An unreadable file gives an error without a line or a key.
     pub fn load(path: &Path) -> Result<Self, ScenarioError> {
-        let file = path.display().to_string();
-        let text = std::fs::read_to_string(path).map_err(|error| ScenarioError {
-            file: file.clone(),
-            line: None,
-            key: String::new(),
-            message: format!("cannot read it: {error}"),
-        })?;
-        Self::parse(&file, &text)
+        Self::parse(&path.display().to_string(), &read(path)?)
     }
 
     /// Reads and checks `text`, which is the content of `file`.
     pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        let scenario = Self::parse_unchecked(file, text)?;
-        scenario.check().map_err(|(key, message)| ScenarioError {
-            file: file.to_string(),
-            line: find_line(text, &key),
-            key,
-            message,
-        })?;
-        Ok(scenario)
-    }
-
-    pub(super) fn parse_unchecked(file: &str, text: &str) -> Result<Self, ScenarioError> {
-        cartwheel_toml::parse(text).map_err(|mistake| {
-            let (line, key, message) = match mistake {
-                Mistake::Syntax { line, message } => (Some(line), String::new(), message),
-                Mistake::Value { path, message } => (find_line(text, &path), path, message),
-            };
-            ScenarioError { file: file.to_string(), line, key, message: in_terms_of_toml(&message) }
-        })
+        let (base, further) = cartwheel_toml::parse_split(text, FurtherKeys::PATHS)
+            .map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))?;
+        Ok(Self { base: Scenario::checked(base, file, text)?, further })
     }
 
     /// Reads and checks a table that was read from `file` and then changed. Errors therefore contain no line numbers.
+    pub fn of_table(file: &str, table: &toml::Table) -> Result<Self, ScenarioError> {
+        Self::parse(file, &table.to_string()).map_err(|error| ScenarioError { line: None, ..error })
+    }
+}
+
+impl Scenario {
+    /// Works like [`ScenarioFile::load`], but refuses the [`FurtherKeys`].
+    pub fn load(path: &Path) -> Result<Self, ScenarioError> {
+        Self::parse(&path.display().to_string(), &read(path)?)
+    }
+
+    /// Works like [`ScenarioFile::parse`], but refuses the [`FurtherKeys`].
+    pub fn parse(file: &str, text: &str) -> Result<Self, ScenarioError> {
+        Self::parse_unchecked(file, text)?.checked(file, text)
+    }
+
+    /// Works like [`ScenarioFile::of_table`], but refuses the [`FurtherKeys`].
     #[expect(clippy::needless_pass_by_value, reason = "callers of earlier releases pass the table itself")]
     pub fn of_table(file: &str, table: toml::Table) -> Result<Self, ScenarioError> {
         Self::parse(file, &table.to_string()).map_err(|error| ScenarioError { line: None, ..error })
     }
+
+    pub(super) fn parse_unchecked(file: &str, text: &str) -> Result<Self, ScenarioError> {
+        cartwheel_toml::parse(text).map_err(|mistake| ScenarioError::of_mistake(file, text, mistake))
+    }
+
+    fn checked(self, file: &str, text: &str) -> Result<Self, ScenarioError> {
+        self.check().map_err(|(key, message)| ScenarioError::at_key(file, text, key, message))?;
+        Ok(self)
+    }
+}
+
+fn read(path: &Path) -> Result<String, ScenarioError> {
+    std::fs::read_to_string(path).map_err(|error| ScenarioError {
+        file: path.display().to_string(),
+        line: None,
+        key: String::new(),
+        message: format!("cannot read it: {error}"),
+    })
 }
 
 fn in_terms_of_toml(message: &str) -> String {
@@ -126,7 +157,7 @@ think = { fixed = { value = "5ms" } }
     fn error_after(from: &str, to: &str) -> String {
         let text = GOOD.replace(from, to);
         assert_ne!(text, GOOD);
-        Scenario::parse("a.toml", &text).unwrap_err().to_string()
+        ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
     }
 
     #[test]
@@ -195,11 +226,21 @@ think = { fixed = { value = "5ms" } }
     }
 
     #[test]
+    fn further_keys_are_checked_and_offered_like_the_others() {
+        let with = |line: &str| error_after("nodes = 3", &format!("nodes = 3\n{line}"));
+        let value = with("storage_wait_max = 5");
+        assert!(value.starts_with("a.toml:8: cluster.storage_wait_max: invalid type"), "{value}");
+        let typo = with("storage_wait = '5s'");
+        assert!(typo.contains("`hints`, `fallbacks_fill_reads`, `storage_wait_max`"), "{typo}");
+        assert!(GOOD.replace("nodes = 3", "nodes = 3\nstorage_wait_max = '5s'").parse::<Scenario>().is_err());
+    }
+
+    #[test]
     fn errors_in_workloads_use_the_names_of_their_section() {
         let kind = |section: &str| {
             let start = GOOD.find("[workload.cart]").unwrap();
             let text = format!("{}[workload.{section}\n", &GOOD[..start]);
-            Scenario::parse("a.toml", &text).unwrap_err().to_string()
+            ScenarioFile::parse("a.toml", &text).unwrap_err().to_string()
         };
         let think = "think = { fixed = { value = \"5ms\" } }";
         assert_eq!(

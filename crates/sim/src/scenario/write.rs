@@ -2,24 +2,45 @@
 
 use toml::{Table, Value};
 
-use super::{KindSpec, Scenario};
+use super::{FurtherKeys, KindSpec, Scenario, ScenarioFile};
 
 /// The sections in which default values are omitted.
 const SECTIONS: [&str; 6] = ["cluster", "network", "disk", "clock", "workload", "expect"];
 
+impl ScenarioFile {
+    /// Returns the text of the file. Reading it gives this scenario again, without `museum`.
+    pub fn to_file(&self) -> String {
+        self.text(&self.further, &self.default_values())
+    }
+
+    /// Works like [`Self::to_file`], but also writes the values that are defaults.
+    pub fn to_file_with_defaults(&self) -> String {
+        self.text(&self.further, &Table::new())
+    }
+}
+
 impl Scenario {
     /// Returns the text of a scenario file. Reading it gives this scenario again, without `museum`.
     pub fn to_file(&self) -> String {
+        self.text(&FurtherKeys::default(), &self.default_values())
+    }
+
+    fn text(&self, further: &FurtherKeys, defaults: &Table) -> String {
         // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
         // reaches.
         let mut scenario = Self { seed: None, ..self.clone() };
         let (cluster, expect) = (&mut scenario.cluster, &mut scenario.expect);
         let limits = [&mut cluster.hint_bytes_max, &mut expect.diverged_keys_max].into_iter();
-        for limit in limits.chain(&mut cluster.siblings_bytes_max).chain(&mut expect.lost_writes_max) {
+        let sizes = cluster.siblings_bytes_max.iter_mut().chain(&mut cluster.data_type_bytes_max);
+        for limit in limits.chain(sizes).chain(&mut expect.lost_writes_max) {
             *limit = (*limit).min(i64::MAX as u64);
         }
-        let whole = table(&scenario);
-        let defaults = self.default_values();
+        let mut whole = table(&scenario);
+        for (section, keys) in Table::try_from(further).unwrap_or_default() {
+            if let (Some(Value::Table(values)), Value::Table(keys)) = (whole.get_mut(&section), keys) {
+                values.extend(keys);
+            }
+        }
         let mut text = String::new();
         for key in ["name", "about", "seed", "duration", "settle", "rest", "judge_every"] {
             let seed = self.seed.filter(|_| key == "seed").map(|seed| seed.to_string());
@@ -33,12 +54,11 @@ impl Scenario {
             write_section(&mut text, section, values, &defaults);
         }
         for section in ["nemesis", "listing", "expiry"] {
-            let Some(Value::Table(values)) = whole.get(section) else { continue };
-            write_section(&mut text, section, values, &Table::new());
+            whole.get(section).inspect(|values| write_table(&mut text, &format!("[{section}]"), values));
         }
         for list in ["zone", "visit", "app_visit", "fault"] {
             for entry in whole.get(list).and_then(Value::as_array).into_iter().flatten() {
-                write_entry(&mut text, list, entry);
+                write_table(&mut text, &format!("[[{list}]]"), entry);
             }
         }
         text
@@ -93,9 +113,9 @@ fn write_section(text: &mut String, name: &str, values: &Table, defaults: &Table
     *text += &inner;
 }
 
-fn write_entry(text: &mut String, list: &str, entry: &Value) {
-    *text += &format!("\n[[{list}]]\n");
-    for (key, value) in entry.as_table().into_iter().flatten() {
+fn write_table(text: &mut String, head: &str, values: &Value) {
+    *text += &format!("\n{head}\n");
+    for (key, value) in values.as_table().into_iter().flatten() {
         *text += &format!("{key} = {value}\n");
     }
 }

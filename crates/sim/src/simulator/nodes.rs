@@ -25,7 +25,7 @@ use super::oracle::{ClusterSnapshot, Rings};
 use super::streams::{Component, Streams};
 use super::workload::Truth;
 use crate::node_index::NodeIndex;
-use crate::scenario::Scenario;
+use crate::scenario::{FurtherKeys, Scenario};
 
 pub(crate) struct Nodes {
     processes: Vec<Process>,
@@ -36,10 +36,10 @@ pub(crate) struct Nodes {
 }
 
 impl Nodes {
-    pub fn new(scenario: &Scenario, streams: Streams) -> Self {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys, streams: Streams) -> Self {
         let cluster = &scenario.cluster;
         let ring = scenario.first_ring().expect("a checked scenario has a first ring");
-        let config = process::config(scenario, ring.clone());
+        let config = process::config(scenario, further, ring.clone());
         let process = |node| Process::new(node, scenario, &config, streams);
         Self {
             processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),

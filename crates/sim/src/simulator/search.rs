@@ -3,5 +3,6 @@
 pub mod corpus;
 pub mod fuzz;
 pub mod museum;
+mod read_back;
 pub mod shrink;
 pub mod swarm;

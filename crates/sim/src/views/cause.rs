@@ -23,11 +23,12 @@ use serde::Serialize;
 use self::mentions::Mentions;
 pub use self::suspects::{Effort, Suspects};
 use self::trail::{Event, Trail};
+pub use crate::base_scenario::{explain, with_listed_faults};
 use crate::scenario::{Fault, Promise, Scenario};
 use crate::shrink::Symptom;
 use crate::views::report::{Guarantee, Report};
 use crate::views::trace::Recording;
-use crate::{Observers, run, run_and_spell_out, run_observed};
+use crate::{Observers, ScenarioFile};
 
 const CHAIN_MAX: usize = 5;
 
@@ -84,32 +85,35 @@ pub fn shows(report: &Report, symptom: Symptom) -> bool {
     symptom.is_in(report) || (symptom == Symptom::LostWrite && report.lost_writes > 0)
 }
 
-/// Returns the same run with its random faults listed, so that each can be taken away.
-pub fn with_listed_faults(scenario: &Scenario, seed: u64) -> Scenario {
-    let fault = match scenario.nemesis {
-        Some(_) => run_and_spell_out(scenario, seed).1.fault,
-        None => scenario.fault.clone(),
-    };
-    Scenario { seed: Some(seed), fault, nemesis: None, ..scenario.clone() }
-}
-
-/// Explains the run that gave `report`. It returns `None` if nothing is broken.
-pub fn explain(scenario: &Scenario, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
-    let symptom = symptom(report)?;
-    let mut cause = Cause::of_run(report, symptom, |on_recording| {
-        run_observed(
-            scenario,
-            report.seed,
-            Observers { on_recording: Some(on_recording), ..Observers::default() },
-        );
-    });
-    if effort.seeds != Some(0) {
-        let fails = |scenario: &Scenario, seed| shows(&run(scenario, seed), symptom);
-        let (scenario, events) = (&with_listed_faults(scenario, report.seed), report.events);
-        let loses_write = symptom == Symptom::LostWrite;
-        Suspects { scenario, events, fails: &fails, loses_write, effort }.ask(&mut cause);
+#[doc(hidden)]
+impl ScenarioFile {
+    /// Returns the same run with its random faults listed, so that each can be taken away.
+    pub fn with_listed_faults(&self, seed: u64) -> Self {
+        let fault = match self.nemesis {
+            Some(_) => self.run_and_spell_out(seed).1.base.fault,
+            None => self.fault.clone(),
+        };
+        self.with_base(Scenario { seed: Some(seed), fault, nemesis: None, ..self.base.clone() })
     }
-    Some(cause)
+
+    /// Explains the run that gave `report`. It returns `None` if nothing is broken.
+    pub fn explain(&self, report: &Report, effort: &Effort<'_>) -> Option<Cause> {
+        let symptom = symptom(report)?;
+        let mut cause = Cause::of_run(report, symptom, |on_recording| {
+            self.run_observed(
+                report.seed,
+                Observers { on_recording: Some(on_recording), ..Observers::default() },
+            );
+        });
+        if effort.seeds != Some(0) {
+            let fails =
+                |scenario: &Scenario, seed| shows(&self.with_base(scenario.clone()).run(seed), symptom);
+            let (scenario, events) = (&self.with_listed_faults(report.seed), report.events);
+            let loses_write = symptom == Symptom::LostWrite;
+            Suspects { scenario, events, fails: &fails, loses_write, effort }.ask(&mut cause);
+        }
+        Some(cause)
+    }
 }
 
 impl Cause {

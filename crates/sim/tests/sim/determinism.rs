@@ -8,7 +8,7 @@ use cartwheel_sim::{Scenario, run, run_and_spell_out, swarm};
 const FROZEN: &str = include_str!("../../../../ci/digests.txt");
 
 fn digest(seed: u64) -> String {
-    run(&swarm::scenario(seed), seed).trace_digest
+    swarm::file(seed).run(seed).trace_digest
 }
 
 #[test]

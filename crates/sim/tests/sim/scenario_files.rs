@@ -1,5 +1,10 @@
+use std::cell::Cell;
+
+use cartwheel_sim::corpus::mutate;
+use cartwheel_sim::report::Counter;
 use cartwheel_sim::scenario::{ListingSpec, Scenario, Span};
-use cartwheel_sim::{run_and_spell_out, swarm};
+use cartwheel_sim::streams::{Component, Streams};
+use cartwheel_sim::{Promise, Report, ScenarioFile, run_and_spell_out, swarm};
 
 #[test]
 fn a_written_scenario_can_be_read_again() {
@@ -16,4 +21,56 @@ fn a_written_scenario_can_be_read_again() {
     unlimited.expect.diverged_keys_max = u64::MAX;
     let written: Scenario = unlimited.to_file().parse().expect("valid");
     assert_eq!((written.duration, written.seed), (unlimited.duration, unlimited.seed));
+}
+
+const LATE_PUT: &str = include_str!("../../../../sim-scenarios/regressions/put-outlasts-a-checkpoint.toml");
+
+fn check_file(scenario: &ScenarioFile, report: &Report) {
+    let text = scenario.to_file();
+    for text in [&text, &scenario.to_file_with_defaults()] {
+        assert_eq!(ScenarioFile::parse("copy", text), Ok(scenario.clone().with_flaw(None)));
+    }
+    assert_eq!(scenario.check_copy(&text, report), Ok(()), "{text}");
+}
+
+#[test]
+fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
+    fn law(seed: u64, fills_reads: Option<bool>, wait_ms: Option<u8>) {
+        let mut drawn = swarm::file(seed);
+        drawn.duration = drawn.duration.min(Span::from_ms(2_000));
+        drawn.further.cluster.fallbacks_fill_reads = fills_reads;
+        drawn.further.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
+        let (report, explicit) = drawn.run_and_spell_out(seed);
+        check_file(&drawn, &report);
+        check_file(&explicit, &report);
+
+        let stream = &mut Streams::new(seed).stream(Component::Mutation);
+        let mutant = explicit.with_base(mutate(&explicit, &explicit, stream));
+        check_file(&mutant, &mutant.run(seed));
+
+        // No cluster converges so quickly, so there is a failure to shrink.
+        drawn.settle = Span::from_us(1);
+        let steps = Cell::new(0);
+        let shrunk = drawn.shrink(seed, &|| steps.replace(steps.get() + 1) < 8).expect("the run fails");
+        check_file(&drawn.with_base(shrunk.scenario), &shrunk.report);
+    }
+    cartwheel_laws::checker().tests(6).quickcheck(law as fn(u64, Option<bool>, Option<u8>));
+}
+
+#[test]
+fn an_explicit_scenario_has_the_checkpoints_of_its_run() {
+    let (report, explicit) = ScenarioFile::parse("late", LATE_PUT).unwrap().run_and_spell_out(1);
+    assert!(report.count(Counter::Checkpoints) > 0);
+    assert_eq!(explicit.run(1).count(Counter::Checkpoints), report.count(Counter::Checkpoints));
+}
+
+#[test]
+fn a_copy_with_another_run_or_another_verdict_is_noticed() {
+    let scenario = ScenarioFile::parse("late", LATE_PUT).unwrap();
+    let mut report = scenario.run(1);
+    let slower = scenario.check_copy(&LATE_PUT.replace("50ms", "51ms"), &report);
+    assert!(slower.is_err_and(|why| why.contains(&report.trace_digest)));
+    assert!(scenario.check_copy("name = 1", &report).is_err());
+    report.promises.entry(Promise::OncePerRequest).or_default().count = 1;
+    assert!(scenario.check_copy(LATE_PUT, &report).is_err_and(|why| why.contains("OncePerRequest")));
 }

@@ -1,21 +1,21 @@
 use std::path::{Path, PathBuf};
 
 use cartwheel_core::flaw::Flaw;
-use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
+use cartwheel_sim::fuzz::{FailurePolicy, fuzz, fuzz_by};
 use cartwheel_sim::report::Promise;
 use cartwheel_sim::shrink::Symptom;
-use cartwheel_sim::{Report, Scenario, museum, run, swarm};
+use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios")
 }
 
 fn load(name: &str) -> Scenario {
-    load_file(&directory().join(name))
+    Scenario::load(&directory().join(name)).unwrap_or_else(|error| panic!("{error}"))
 }
 
-fn load_file(file: &Path) -> Scenario {
-    Scenario::load(file).unwrap_or_else(|error| panic!("{error}"))
+fn load_file(file: &Path) -> ScenarioFile {
+    ScenarioFile::load(file).unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn files(directory: &Path) -> Vec<PathBuf> {
@@ -37,7 +37,7 @@ fn every_file_holds_what_it_expects() {
         let scenario = load_file(&file);
         // `ci/fuzz.sh` runs more seeds. The large ones take minutes, even in a release build, so developers run them by hand.
         if !file.parent().is_some_and(|directory| directory.ends_with("large")) {
-            let report = run(&scenario, 42);
+            let report = scenario.run(42);
             assert!(report.expectations_hold, "{}:\n{report}", file.display());
         }
     }
@@ -121,7 +121,7 @@ fn the_expected_oracles_detect_each_planted_bug() {
     let mut shown: Vec<String> = Vec::new();
     for file in files(&directory().join("museum")) {
         let piece =
-            museum::show(&load_file(&file)).unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
+            load_file(&file).show_planted_bug().unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
         assert!(piece.is_as_expected(), "{piece:?}");
         assert_eq!(file.file_stem().and_then(|name| name.to_str()), Some(piece.flaw.as_str()));
         shown.push(piece.flaw);
@@ -139,7 +139,7 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
     assert!(!files.is_empty());
     for file in files {
         let study =
-            museum::show(&load_file(&file)).unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
+            load_file(&file).show_planted_bug().unwrap_or_else(|| panic!("{}: no [museum]", file.display()));
         assert!(study.is_as_expected(), "{study:?}");
     }
 }
@@ -147,14 +147,15 @@ fn the_expected_oracles_detect_the_bugs_of_their_studies() {
 #[test]
 fn regression_scenarios_are_red_without_their_mends() {
     let pieces =
-        files(&directory().join("regressions")).into_iter().map(|file| museum::show(&load_file(&file)));
+        files(&directory().join("regressions")).into_iter().map(|file| load_file(&file).show_planted_bug());
     let pieces: Vec<_> = pieces.flatten().collect();
     assert!(pieces.len() >= 7 && pieces.iter().all(|piece| piece.is_as_expected()), "{pieces:#?}");
 }
 
 #[test]
 fn the_general_swarm_is_green() {
-    let campaign = fuzz(0..150, 2, FailurePolicy::KeepGoing, swarm::scenario, |_| true);
+    let campaign =
+        fuzz_by(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::file(seed).run(seed)), |_| true);
     assert_eq!(campaign.seeds, 150);
     let failed: Vec<String> =
         campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();

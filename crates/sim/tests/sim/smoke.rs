@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use cartwheel_sim::report::Counter;
 use cartwheel_sim::scenario::Span;
-use cartwheel_sim::{Report, Scenario, museum, run, swarm};
+use cartwheel_sim::{Report, Scenario, ScenarioFile, run, swarm};
 
-fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
+fn scenarios(directory: &str) -> Vec<(PathBuf, ScenarioFile)> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios").join(directory);
     let entries = std::fs::read_dir(directory).expect("the directory is there");
     let mut files: Vec<PathBuf> = entries.map(|entry| entry.expect("an entry can be read").path()).collect();
     files.sort();
     let load = |file: PathBuf| {
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
         (file, scenario)
     };
     files.into_iter().map(load).collect()
@@ -24,7 +24,7 @@ fn scenarios(directory: &str) -> Vec<(PathBuf, Scenario)> {
 
 fn check_expectations(directory: &str) {
     for (file, scenario) in scenarios(directory) {
-        let report = run(&scenario, scenario.seed.unwrap_or(1));
+        let report = scenario.run(scenario.seed.unwrap_or(1));
         assert!(report.expectations_hold, "{}:\n{report}", file.display());
     }
 }
@@ -47,7 +47,7 @@ fn fixed_bugs_do_not_return() {
 #[test]
 fn scenarios_of_planted_bugs_are_red_only_with_the_bug() {
     for (file, scenario) in scenarios("museum") {
-        let piece = museum::show(&scenario).expect("the planted bug is in the museum");
+        let piece = scenario.show_planted_bug().expect("the planted bug is in the museum");
         assert!(piece.is_as_expected(), "{}: {piece:?}", file.display());
     }
 }

@@ -13,7 +13,7 @@ use cartwheel_core::{AdminOp, AdminReply, AdminRequest, Answer, ClientError, Cli
 
 use super::calls::Call;
 use crate::node_index::NodeIndex;
-use crate::scenario::{AppVisit, Scenario, Span};
+use crate::scenario::{AppVisit, FurtherKeys, Scenario, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
@@ -70,7 +70,18 @@ pub fn run<'a>(
     application: &'a mut dyn Application,
     observers: Observers<'a>,
 ) -> (Report, Scenario) {
-    let mut simulator = Simulator::new(scenario, seed, observers);
+    run_with_keys(scenario, &FurtherKeys::default(), seed, application, observers)
+}
+
+/// Works like [`run`], with the further keys of the scenario's file.
+pub fn run_with_keys<'a>(
+    scenario: &'a Scenario,
+    further: &FurtherKeys,
+    seed: u64,
+    application: &'a mut dyn Application,
+    observers: Observers<'a>,
+) -> (Report, Scenario) {
+    let mut simulator = Simulator::new(scenario, further, seed, observers);
     simulator.clients.serve_application();
     simulator.oracle.data_types.is_of_application = true;
     let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());

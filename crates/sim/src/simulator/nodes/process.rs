@@ -15,7 +15,7 @@ use super::device::Device;
 use super::disk::{Disk, Limits};
 use super::disk_errors::DiskErrors;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Scenario, Span};
+use crate::scenario::{FurtherClusterKeys, FurtherKeys, Scenario, Span};
 use crate::simulator::streams::{Component, Stream, Streams};
 
 #[derive(Debug)]
@@ -58,13 +58,15 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub fn new(node: NodeIndex, scenario: &Scenario, config: &Config, streams: Streams) -> Self {
+    pub fn new(node: NodeIndex, scenario: &Scenario, config: &NodeConfig, streams: Streams) -> Self {
         let mut clock = streams.stream(Component::Clock { node: node.index() });
         let offset_max = scenario.clock.offset_max.ns() / 1_000;
         let drift_max = u64::from(scenario.clock.drift_max_ppm) * 1_000;
         let mut store_ids = streams.stream(Component::Stores { node: node.index() });
+        let mut config = config.clone();
+        config.node = node.id();
         Self {
-            config: Config { node: node.id(), ..config.clone() }.into(),
+            config,
             starts: 0,
             node: None,
             exists: node.index() < scenario.cluster.nodes,
@@ -161,7 +163,17 @@ impl Process {
 }
 
 /// Returns the settings of the first node. Those of the others differ only in the id.
-pub(crate) fn config(scenario: &Scenario, ring: Ring) -> Config {
+pub(crate) fn config(scenario: &Scenario, further: &FurtherKeys, ring: Ring) -> NodeConfig {
+    let FurtherClusterKeys { fallbacks_fill_reads, storage_wait_max } = further.cluster;
+    let mut config = NodeConfig::from(base_config(scenario, ring));
+    config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
+    if let Some(wait) = storage_wait_max {
+        config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
+    }
+    config
+}
+
+fn base_config(scenario: &Scenario, ring: Ring) -> Config {
     let cluster = &scenario.cluster;
     Config {
         founders: (1..=u64::from(cluster.nodes)).map(NodeId).collect(),
@@ -201,5 +213,23 @@ pub(crate) fn config(scenario: &Scenario, ring: Ring) -> Config {
         },
         flaw: scenario.flaw,
         ..Config::new(NodeId(1), ring)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn further_keys_replace_the_defaults_of_a_node() {
+        let scenario = crate::swarm::scenario(0);
+        let with = |keys: &str| {
+            let further = FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap() };
+            config(&scenario, &further, scenario.first_ring().unwrap())
+        };
+        assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);
+        assert_eq!(with("").storage_wait_max, NodeConfig::from(with("").base).storage_wait_max);
+        assert_eq!(with("storage_wait_max = '7ms'").storage_wait_max, Some(Span::from_ms(7).duration()));
+        assert_eq!(with("storage_wait_max = '0s'").storage_wait_max, None);
     }
 }

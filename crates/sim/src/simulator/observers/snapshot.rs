@@ -9,7 +9,7 @@ use cartwheel_core::version::Version;
 use super::Observers;
 use super::meter::Meter;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Scenario, Span};
+use crate::scenario::{Scenario, ScenarioFile, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::nodes::Nodes;
@@ -25,37 +25,38 @@ use crate::views::trace::{
 };
 use crate::views::words::seconds;
 
-/// Runs `scenario` until the time in `question`. The function returns the state of its key and node, and the recording
-/// so far.
-pub fn replay(
-    scenario: &Scenario,
-    seed: u64,
-    question: &Question,
-) -> Result<(Situation, Recording), ReplayError> {
-    // The situation needs the recording before the run is judged, so it is taken from the audience below.
-    let observers =
-        Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
-    let mut simulator = Simulator::new(scenario, seed, observers);
-    let key = question.key.as_deref().map(|name| find_key(simulator.clients.keys(), name)).transpose()?;
-    let node =
-        question.node.as_deref().map(|name| find_node(simulator.nodes.count() as u32, name)).transpose()?;
-    simulator.agenda.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
-    simulator.run();
-    let is_over = simulator.is_over();
-    let end_ns = simulator.end_ns();
-    if let Some(given) = question.until.filter(|until| is_over && until.ns() > end_ns) {
-        return Err(ReplayError::After { given, end_ns });
+impl ScenarioFile {
+    /// Runs the scenario until the time in `question`. The function returns the state of its key and node, and the recording
+    /// so far.
+    pub fn replay(&self, seed: u64, question: &Question) -> Result<(Situation, Recording), ReplayError> {
+        // The situation needs the recording before the run is judged, so it is taken from the audience below.
+        let observers =
+            Observers { on_recording: Some(&mut drop), wants_whole_recording: true, ..Observers::default() };
+        let mut simulator = Simulator::new(self, &self.further, seed, observers);
+        let key = question.key.as_deref().map(|name| find_key(simulator.clients.keys(), name)).transpose()?;
+        let node = question
+            .node
+            .as_deref()
+            .map(|name| find_node(simulator.nodes.count() as u32, name))
+            .transpose()?;
+        simulator.agenda.stop_at_ns = question.until.map_or(u64::MAX, Span::ns);
+        simulator.run();
+        let is_over = simulator.is_over();
+        let end_ns = simulator.end_ns();
+        if let Some(given) = question.until.filter(|until| is_over && until.ns() > end_ns) {
+            return Err(ReplayError::After { given, end_ns });
+        }
+        let recording = simulator.audience.finish_recording(&simulator.agenda, end_ns);
+        let Simulator { agenda, nodes, clients, meter, .. } = &simulator;
+        let stopped = StoppedRun { scenario: self, seed, is_over, agenda, nodes, clients, meter };
+        let mut situation = stopped.situation(&recording, key.as_ref(), node);
+        if is_over {
+            let report = simulator.finish(seed);
+            situation.verdict = Some(format!("{}: {}", report.verdict, report.summary()));
+            situation.findings = report.explanations();
+        }
+        Ok((situation, recording))
     }
-    let recording = simulator.audience.finish_recording(&simulator.agenda, end_ns);
-    let Simulator { agenda, nodes, clients, meter, .. } = &simulator;
-    let stopped = StoppedRun { scenario, seed, is_over, agenda, nodes, clients, meter };
-    let mut situation = stopped.situation(&recording, key.as_ref(), node);
-    if is_over {
-        let report = simulator.finish(seed);
-        situation.verdict = Some(format!("{}: {}", report.verdict, report.summary()));
-        situation.findings = report.explanations();
-    }
-    Ok((situation, recording))
 }
 
 fn find_node(nodes: u32, name: &str) -> Result<NodeIndex, ReplayError> {

@@ -17,15 +17,17 @@ pub use mutate::mutate;
 #[expect(deprecated, reason = "programs for earlier releases use the old name")]
 #[doc(hidden)]
 pub use crate::former_names::Kept;
-use crate::scenario::{Counter, Scenario};
+use crate::scenario::{Counter, Scenario, ScenarioFile};
 use crate::simulator::streams::{Component, Streams};
-use crate::{run, run_and_spell_out};
+use crate::views::report::Report;
 
 pub const GENERATION: usize = 64;
 
 #[derive(Clone, Debug, Default)]
 pub struct Corpus {
     kept: Vec<KeptScenario>,
+    /// Each kept scenario repeats the run at the same place of this list.
+    origins: Vec<Arc<Origin>>,
     covered: BTreeSet<(Counter, u32)>,
     skipped: Vec<String>,
 }
@@ -38,6 +40,12 @@ pub struct KeptScenario {
     pub first_to: (Counter, u32),
     /// This campaign has found the scenario, rather than an earlier campaign.
     pub is_new: bool,
+}
+
+#[derive(Debug)]
+struct Origin {
+    scenario: ScenarioFile,
+    report: Report,
 }
 
 impl KeptScenario {
@@ -60,9 +68,12 @@ impl Corpus {
         files.sort();
         let mut corpus = Self::default();
         for file in files {
-            match Scenario::load(&file) {
+            match ScenarioFile::load(&file) {
                 Ok(scenario) => {
-                    corpus.keep(&run(&scenario, scenario.seed.unwrap_or(1)).counters, false, || scenario);
+                    let report = scenario.run(scenario.seed.unwrap_or(1));
+                    corpus.keep(&report.counters.clone(), false, || {
+                        (scenario.base.clone(), Origin { scenario, report })
+                    });
                 }
                 Err(error) => corpus.skipped.push(error.to_string()),
             }
@@ -87,47 +98,80 @@ impl Corpus {
 
     /// Returns the scenario for `seed`: either `fresh`, or a mutation of a kept one.
     pub fn scenario(&self, seed: u64, fresh: impl FnOnce(u64) -> Scenario) -> Scenario {
+        self.file(seed, fresh(seed).into()).base
+    }
+
+    pub(super) fn file(&self, seed: u64, fresh: ScenarioFile) -> ScenarioFile {
         let mut stream = Streams::new(seed).stream(Component::Mutation);
-        let fresh = fresh(seed);
         if self.kept.is_empty() || stream.below(2) == 0 {
             return fresh;
         }
-        let base = &self.kept[stream.index(self.kept.len())].scenario;
+        let chosen = stream.index(self.kept.len());
         let donor = &self.kept[stream.index(self.kept.len())].scenario;
-        Scenario { flaw: fresh.flaw, ..mutate(base, donor, &mut stream) }
+        let mutant = mutate(&self.kept[chosen].scenario, donor, &mut stream);
+        self.origins[chosen].scenario.with_base(mutant).with_flaw(fresh.flaw)
     }
 
     /// Ends a generation: keeps the scenarios that reached something new, in the order of their seeds.
     pub fn learn(&mut self, ran: &BTreeMap<u64, BTreeMap<Counter, u64>>, of_seed: impl Fn(u64) -> Scenario) {
+        self.learn_files(ran, |seed| of_seed(seed).into());
+    }
+
+    pub(super) fn learn_files(
+        &mut self,
+        ran: &BTreeMap<u64, BTreeMap<Counter, u64>>,
+        of_seed: impl Fn(u64) -> ScenarioFile,
+    ) {
         for (seed, reached) in ran {
             self.keep(reached, true, || {
-                let (_, spelled_out) = run_and_spell_out(&of_seed(*seed), *seed);
-                Scenario { seed: Some(*seed), flaw: None, ..spelled_out }
+                let scenario = of_seed(*seed);
+                let (report, spelled_out) = scenario.run_and_spell_out(*seed);
+                (spelled_out.with_flaw(None).base, Origin { scenario, report })
             });
         }
     }
 
-    fn keep(&mut self, reached: &BTreeMap<Counter, u64>, is_new: bool, scenario: impl FnOnce() -> Scenario) {
+    fn keep(
+        &mut self,
+        reached: &BTreeMap<Counter, u64>,
+        is_new: bool,
+        run: impl FnOnce() -> (Scenario, Origin),
+    ) {
         let pairs = reached.iter().filter_map(|(counter, count)| Some((*counter, count.checked_ilog2()?)));
         let new: Vec<(Counter, u32)> = pairs.filter(|pair| !self.covered.contains(pair)).collect();
         if let Some(first_to) = new.first().copied() {
-            self.kept.push(KeptScenario { scenario: Arc::new(scenario()), first_to, is_new });
+            let (scenario, origin) = run();
+            self.origins.push(Arc::new(origin));
+            self.kept.push(KeptScenario { scenario: Arc::new(scenario), first_to, is_new });
             self.covered.extend(new);
         }
     }
 
     /// Skips the scenarios of earlier campaigns, and returns the number of files.
     pub fn write_new(&self, dir: &Path) -> Result<usize, String> {
-        let new: Vec<&KeptScenario> = self.kept.iter().filter(|kept| kept.is_new).collect();
-        for kept in &new {
+        for (kept, origin) in self.new_ones() {
+            let text = origin.scenario.with_base(Scenario::clone(&kept.scenario)).to_file();
             let path = dir.join(kept.file_name());
             // If the process is killed, it must not leave half a scenario.
             let partial = path.with_extension("partial");
             let written = std::fs::create_dir_all(dir)
-                .and_then(|()| std::fs::write(&partial, kept.scenario.to_file()))
+                .and_then(|()| std::fs::write(&partial, text))
                 .and_then(|()| std::fs::rename(&partial, &path));
             written.map_err(|error| format!("{}: {error}", path.display()))?;
         }
-        Ok(new.len())
+        Ok(self.new_ones().count())
+    }
+
+    /// Reads the files of [`Self::write_new`] back, and [checks](ScenarioFile::check_copy) one at each step.
+    pub fn check_new(&self, dir: &Path) -> impl Iterator<Item = (PathBuf, Result<(), String>)> {
+        self.new_ones().map(move |(kept, origin)| {
+            let path = dir.join(kept.file_name());
+            let text = std::fs::read_to_string(&path).map_err(|error| format!("cannot read it: {error}"));
+            (path, text.and_then(|text| origin.scenario.check_copy(&text, &origin.report)))
+        })
+    }
+
+    fn new_ones(&self) -> impl Iterator<Item = (&KeptScenario, &Arc<Origin>)> {
+        self.kept.iter().zip(&self.origins).filter(|(kept, _)| kept.is_new)
     }
 }

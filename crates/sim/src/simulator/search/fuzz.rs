@@ -10,7 +10,7 @@ use cartwheel_check::Judgement;
 
 #[doc(hidden)]
 pub use crate::former_names::OnFailure;
-use crate::scenario::{Counter, Scenario};
+use crate::scenario::{Counter, Scenario, ScenarioFile};
 use crate::simulator::search::corpus::{Corpus, GENERATION};
 use crate::views::report::Report;
 
@@ -138,7 +138,7 @@ pub fn fuzz_with_corpus(
 /// Runs seeds like [`fuzz_with_corpus`], each by `run`, as [`fuzz_by`] does.
 #[doc(hidden)]
 pub fn fuzz_with_corpus_by(
-    mut seeds: impl Iterator<Item = u64>,
+    seeds: impl Iterator<Item = u64>,
     threads: usize,
     on_failure: FailurePolicy,
     corpus: &mut Corpus,
@@ -146,7 +146,24 @@ pub fn fuzz_with_corpus_by(
     run: impl Fn(&Scenario, u64) -> Option<Report> + Sync,
     progress: impl Fn(&Report) -> bool + Sync,
 ) -> Campaign {
+    let fresh = |seed| fresh(seed).into();
+    let run = |scenario: &ScenarioFile, seed| run(scenario, seed);
+    fuzz_files_with_corpus(seeds, threads, on_failure, corpus, fresh, run, progress).0
+}
+
+/// Works like [`fuzz_with_corpus_by`], and also returns the failed mutants with their further keys.
+#[doc(hidden)]
+pub fn fuzz_files_with_corpus(
+    mut seeds: impl Iterator<Item = u64>,
+    threads: usize,
+    on_failure: FailurePolicy,
+    corpus: &mut Corpus,
+    fresh: impl Fn(u64) -> ScenarioFile + Sync,
+    run: impl Fn(&ScenarioFile, u64) -> Option<Report> + Sync,
+    progress: impl Fn(&Report) -> bool + Sync,
+) -> (Campaign, BTreeMap<u64, ScenarioFile>) {
     let mut whole = Campaign::default();
+    let mut mutants = BTreeMap::new();
     let continues = AtomicBool::new(true);
     while continues.load(Ordering::Relaxed) {
         let generation: Vec<u64> = seeds.by_ref().take(GENERATION).collect();
@@ -154,7 +171,7 @@ pub fn fuzz_with_corpus_by(
             break;
         }
         let known = corpus.clone();
-        let of_seed = |seed| known.scenario(seed, &fresh);
+        let of_seed = |seed| known.file(seed, fresh(seed));
         let counters_by_seed = Mutex::new(BTreeMap::new());
         let run = |seed| {
             let report = run(&of_seed(seed), seed);
@@ -170,12 +187,16 @@ pub fn fuzz_with_corpus_by(
             continues.fetch_and(continue_after, Ordering::Relaxed);
             continue_after
         });
-        corpus.learn(&counters_by_seed.into_inner().expect("no thread has panicked with the lock"), of_seed);
+        corpus.learn_files(
+            &counters_by_seed.into_inner().expect("no thread has panicked with the lock"),
+            of_seed,
+        );
         let has_failed = !campaign.failures.is_empty();
         for Report { seed, .. } in &campaign.failures {
             let scenario = of_seed(*seed);
             if scenario != fresh(*seed) {
-                whole.mutants.insert(*seed, scenario);
+                whole.mutants.insert(*seed, scenario.base.clone());
+                mutants.insert(*seed, scenario);
             }
         }
         whole.join(campaign);
@@ -183,7 +204,7 @@ pub fn fuzz_with_corpus_by(
             break;
         }
     }
-    whole
+    (whole, mutants)
 }
 
 impl Campaign {

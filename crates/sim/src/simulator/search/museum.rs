@@ -8,13 +8,14 @@ use std::sync::Mutex;
 use cartwheel_core::flaw::Flaw;
 use serde::{Deserialize, Serialize};
 
+pub use crate::base_scenario::show;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::former_names::{Found, museum::Shown};
-use crate::scenario::Scenario;
-use crate::simulator::search::fuzz::{FailurePolicy, fuzz};
+use crate::scenario::ScenarioFile;
+use crate::simulator::search::fuzz::{FailurePolicy, fuzz_by};
 use crate::simulator::search::shrink::Symptom;
-use crate::{run, swarm};
+use crate::swarm;
 
 /// A comparison of the oracles that must detect a planted bug with those that did.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,30 +44,32 @@ pub struct SearchResult {
     pub sim_seconds: f64,
 }
 
-/// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
-/// planted bug.
-pub fn show(scenario: &Scenario) -> Option<PlantedBugResult> {
-    let museum = scenario.museum.as_ref()?;
-    let flaw: Flaw = museum.flaw.parse().ok()?;
-    let seed = scenario.seed.unwrap_or(1);
-    let without = run(&Scenario { flaw: None, ..scenario.clone() }, seed);
-    let with = run(&Scenario { flaw: Some(flaw), ..scenario.clone() }, seed);
-    Some(PlantedBugResult {
-        flaw: museum.flaw.clone(),
-        oracles: museum.oracles.iter().cloned().collect(),
-        green_without: without.expectations_hold,
-        red_with: Symptom::seen_by(&with),
-    })
+impl ScenarioFile {
+    /// Runs the scenario of a planted bug without the bug and with it. It returns `None` if the scenario names no
+    /// planted bug.
+    pub fn show_planted_bug(&self) -> Option<PlantedBugResult> {
+        let museum = self.museum.as_ref()?;
+        let flaw: Flaw = museum.flaw.parse().ok()?;
+        let seed = self.seed.unwrap_or(1);
+        let without = self.clone().with_flaw(None).run(seed);
+        let with = self.clone().with_flaw(Some(flaw)).run(seed);
+        Some(PlantedBugResult {
+            flaw: museum.flaw.clone(),
+            oracles: museum.oracles.iter().cloned().collect(),
+            green_without: without.expectations_hold,
+            red_with: Symptom::seen_by(&with),
+        })
+    }
 }
 
 /// Searches for the planted bug `flaw` with the general swarm, with the seeds from 0 up to `seeds_max`. A failing seed
 /// only counts if it is green without the bug. The result does not depend on the number of threads.
 pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sync) -> Option<SearchResult> {
     let simulated_ns = Mutex::new(BTreeMap::new());
-    let of_seed = |seed| Scenario { flaw: Some(flaw), ..swarm::scenario(seed) };
+    let run = |seed| Some(swarm::file(seed).with_flaw(Some(flaw)).run(seed));
     let mut from = 0;
     loop {
-        let campaign = fuzz(from..seeds_max, threads, FailurePolicy::Stop, of_seed, |report| {
+        let campaign = fuzz_by(from..seeds_max, threads, FailurePolicy::Stop, run, |report| {
             simulated_ns
                 .lock()
                 .expect("no thread has panicked with the lock")
@@ -75,7 +78,7 @@ pub fn find(flaw: Flaw, seeds_max: u64, threads: usize, progress: impl Fn() + Sy
             true
         });
         let seed = campaign.failures.first()?.seed;
-        if run(&swarm::scenario(seed), seed).expectations_hold {
+        if swarm::file(seed).run(seed).expectations_hold {
             let simulated_ns = simulated_ns.into_inner().expect("no thread has panicked with the lock");
             let ns: u128 = simulated_ns.range(..=seed).map(|(_, ns)| u128::from(*ns)).sum();
             return Some(SearchResult { seeds: seed + 1, sim_seconds: ns as f64 / 1e9 });

@@ -1,6 +1,6 @@
 //! Turns a failing run into the smallest scenario that fails in the same way.
 //!
-//! First, the run becomes an explicit scenario ([`run_and_spell_out`]): all visits and faults are data. The remaining
+//! First, the run becomes an explicit scenario ([`ScenarioFile::run_and_spell_out`]): all visits and faults are data. The remaining
 //! random numbers depend only on their event, so removing a visit does not change those of all others.
 //!
 //! Then the steps of `shrink/steps.rs` try to remove or simplify everything, the largest parts first, until no step
@@ -17,13 +17,13 @@ mod ddmin;
 mod steps;
 mod symptom;
 
+pub use crate::base_scenario::shrink;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::former_names::Shrunk;
-use crate::scenario::{Probability, Scenario, Span};
+use crate::scenario::{Probability, Scenario, ScenarioFile, Span};
 use crate::simulator::nemesis::Budget;
 use crate::views::report::Report;
-use crate::{run, run_and_spell_out};
 
 pub use symptom::Symptom;
 
@@ -37,22 +37,36 @@ pub struct ShrinkResult {
     pub runs: u64,
 }
 
-/// Shrinks `scenario`, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
-/// It returns the smallest scenario found so far, or `None` if the run does not fail.
-pub fn shrink(scenario: &Scenario, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
-    let (report, mut explicit) = run_and_spell_out(scenario, seed);
-    // A smaller run does not have to meet these expectations.
-    explicit.expect.happened.clear();
-    explicit.expect.availability_min = Probability::default();
-    let symptom = Symptom::of(&report)?;
-    let mut trial = |candidate: &Scenario, seed| {
-        let report = run(candidate, seed);
-        (symptom.is_in(&report), report)
-    };
-    let mut search = Search::new(explicit, report, &mut trial, may_continue);
-    search.repeat(steps::round);
-    let Search { best, report, runs, seed, .. } = search;
-    Some(ShrinkResult { scenario: Scenario { seed: Some(seed), ..best }, report, symptom, runs })
+impl ScenarioFile {
+    /// Shrinks the scenario, which fails with `seed`, until nothing more can be removed or `may_continue` returns false.
+    /// It returns the smallest scenario found so far, or `None` if the run does not fail. The further keys stay as they are:
+    /// [`Self::with_base`] adds them to the result.
+    pub fn shrink(&self, seed: u64, may_continue: &dyn Fn() -> bool) -> Option<ShrinkResult> {
+        let (report, mut explicit) = self.run_and_spell_out(seed);
+        // A smaller run does not have to meet these expectations.
+        explicit.expect.happened.clear();
+        explicit.expect.availability_min = Probability::default();
+        let symptom = Symptom::of(&report)?;
+        let mut trial = |candidate: &Scenario, seed| {
+            let report = self.with_base(candidate.clone()).run(seed);
+            (symptom.is_in(&report), report)
+        };
+        let (fails, explicit_report) = trial(&explicit, seed);
+        if !fails {
+            // Only the scenario itself is known to fail.
+            let scenario = Scenario { seed: Some(seed), ..self.base.clone() };
+            return Some(ShrinkResult { scenario, report, symptom, runs: 2 });
+        }
+        let mut search = Search::new(explicit.base, explicit_report, &mut trial, may_continue);
+        search.repeat(steps::round);
+        let Search { best, report, runs, seed, .. } = search;
+        Some(ShrinkResult {
+            scenario: Scenario { seed: Some(seed), ..best },
+            report,
+            symptom,
+            runs: runs + 1,
+        })
+    }
 }
 
 /// Runs a candidate with a seed, and returns whether it fails like the first run.
@@ -215,6 +229,6 @@ impl<'a> Search<'a> {
             return true;
         }
         self.runs += 1;
-        Symptom::of(&run(&Scenario { flaw: None, ..candidate.clone() }, seed)).is_none()
+        Symptom::of(&(self.trial)(&Scenario { flaw: None, ..candidate.clone() }, seed).1).is_none()
     }
 }

@@ -20,26 +20,39 @@ mod shapes;
 mod shared_stream;
 mod workload;
 
-use crate::scenario::{Probability, Scenario, TypeSpec};
+use crate::scenario::{Probability, Scenario, ScenarioFile, TypeSpec};
 use crate::simulator::streams::{Component, Stream, Streams};
 
 const DATA_TYPES: [TypeSpec; 3] = [TypeSpec::Counter, TypeSpec::Set, TypeSpec::Map];
 
 /// Returns the scenario of `seed`. Its faults stay within the budget, so every red verdict is a bug.
-pub fn scenario(seed: u64) -> Scenario {
+pub fn file(seed: u64) -> ScenarioFile {
     draw(seed, None)
 }
 
 /// Returns the scenario of `seed` with a counter, sets or maps as its workload. The scenario has no deletes, and no
 /// buckets with a single value.
+pub fn data_types_file(seed: u64) -> ScenarioFile {
+    let mut scenario = draw(seed, Some(DATA_TYPES[(seed % 3) as usize]));
+    scenario.name = "data-types-swarm".into();
+    scenario
+}
+
+/// Returns [`file()`] without its further keys.
+pub fn scenario(seed: u64) -> Scenario {
+    file(seed).base
+}
+
+/// Returns [`data_types_file`] without its further keys.
 pub fn data_types(seed: u64) -> Scenario {
-    Scenario { name: "data-types-swarm".into(), ..draw(seed, Some(DATA_TYPES[(seed % 3) as usize])) }
+    data_types_file(seed).base
 }
 
 /// If `data_type` is given, it is the workload.
-fn draw(seed: u64, data_type: Option<TypeSpec>) -> Scenario {
+fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     let streams = Streams::new(seed);
-    let mut scenario = shared_stream::draw(&mut streams.stream(Component::Swarm), data_type);
+    let mut scenario =
+        ScenarioFile::from(shared_stream::draw(&mut streams.stream(Component::Swarm), data_type));
     expiry::draw(&mut streams.stream(Component::Expiry), &mut scenario);
     scenario
 }

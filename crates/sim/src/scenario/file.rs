@@ -1,0 +1,80 @@
+//! Defines all keys of a scenario file. [`Scenario`] and its sections cannot get further fields, because programs write them out.
+
+use std::ops::{Deref, DerefMut};
+
+use cartwheel_core::flaw::Flaw;
+use serde::{Deserialize, Serialize};
+
+use super::{Scenario, Span};
+
+/// The whole content of a scenario file. The fields of [`Scenario`] can be used like its own.
+///
+/// Run it with its own methods. A function that takes a `&Scenario`, such as [`crate::run`], does not see the further keys.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct ScenarioFile {
+    /// [`Scenario::parse`] accepts only these keys.
+    pub base: Scenario,
+    /// A file has these keys in the same sections as the others.
+    pub further: FurtherKeys,
+}
+
+/// The keys for which [`Scenario`] has no field. Each is `None` if the file does not set it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct FurtherKeys {
+    /// These settings apply to all nodes.
+    pub cluster: FurtherClusterKeys,
+}
+
+/// The further keys of the section `[cluster]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherClusterKeys {
+    /// By default, fallbacks without the key fill the quorum of a get whose other homes cannot be reached.
+    pub fallbacks_fill_reads: Option<bool>,
+    /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
+    /// that of a real node.
+    pub storage_wait_max: Option<Span>,
+}
+
+impl FurtherKeys {
+    /// Each key is listed with its section. The reader refuses a key that is missing here.
+    pub(super) const PATHS: &[(&str, &str)] =
+        &[("cluster", "fallbacks_fill_reads"), ("cluster", "storage_wait_max")];
+}
+
+impl ScenarioFile {
+    /// Returns a variant of this scenario, such as a shrunk one, with the same further keys.
+    pub fn with_base(&self, base: Scenario) -> Self {
+        Self { base, further: self.further.clone() }
+    }
+
+    /// Plants a bug in all nodes, or removes it.
+    pub fn with_flaw(mut self, flaw: Option<Flaw>) -> Self {
+        self.flaw = flaw;
+        self
+    }
+}
+
+/// Leaves the further keys at their defaults.
+impl From<Scenario> for ScenarioFile {
+    fn from(base: Scenario) -> Self {
+        Self { base, further: FurtherKeys::default() }
+    }
+}
+
+impl Deref for ScenarioFile {
+    type Target = Scenario;
+
+    fn deref(&self) -> &Scenario {
+        &self.base
+    }
+}
+
+impl DerefMut for ScenarioFile {
+    fn deref_mut(&mut self) -> &mut Scenario {
+        &mut self.base
+    }
+}
