@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::Command;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use cartwheel_client::{Client, Quorum};
@@ -111,7 +111,9 @@ fn no_single_fault_loses_a_key_or_brings_one_back() {
         } else {
             inject(&mut cluster, step - upgrades);
         }
+        let ended_at = Instant::now();
         cluster.wait_until_drained();
+        println!("step {}: the cluster has healed in {:.1?}", step + 1, ended_at.elapsed());
     }
     let results = runtime.block_on(load.finish());
     cluster.wait_until_drained();
