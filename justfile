@@ -83,6 +83,10 @@ museum:
 digests:
     cargo run --release -- fuzz --seeds 0..500 --digests > ci/digests.txt
 
+# Write the digests, and also accept how often these seeds use each exemption. First find out why a sum has grown.
+exemptions:
+    sums=$(cargo run --release -- fuzz --seeds 0..500 --digests 2>&1 > ci/digests.txt) && echo "$sums" | grep '^exemption ' > ci/exemptions.txt
+
 # Generate the Rust code of crates/wire/proto again.
 protos:
     cargo run --locked --manifest-path ci/protos/Cargo.toml

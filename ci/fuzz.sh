@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs many seeds of the scenarios, of the general swarm, and of the swarm with data types. Then checks that the swarm finds a
-# planted bug, and that the digests are the committed ones.
+# planted bug, that the digests are the committed ones, and that no exemption has grown.
 #
 #   ci/fuzz.sh [SEEDS|short]
 set -euo pipefail
@@ -50,4 +50,13 @@ fi
 
 # A run depends only on its seed. The digests must therefore equal the committed ones on every machine, with one thread or
 # two. After a change of the protocol or the simulator that changes them, `just digests` writes the new ones.
-"$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests | cmp ci/digests.txt -
+"$cartwheel" fuzz --seeds 0..500 --threads "$threads" --digests 2>"$work/sums" | cmp ci/digests.txt - || { cat "$work/sums"; exit 1; }
+
+# A bug can hide in an exemption. So no sum of these seeds may grow by half, unless `just exemptions` has accepted that.
+awk '
+  NR == FNR { accepted[$3] = $2; next }
+  $1 != "exemption" { next }
+  { sums++ }
+  2 * $2 >= 3 * accepted[$3] { print "the exemption " $3 " was used " $2 " times instead of " accepted[$3] + 0; grown = 1 }
+  END { if (!sums) print "fuzz has printed no sums"; exit grown || !sums }
+' ci/exemptions.txt "$work/sums"

@@ -179,7 +179,8 @@ impl Explorer {
 
 /// Returns the results that the page sets side by side.
 fn outcome(report: &Report, lines: &[String]) -> Value {
-    let broken: Vec<String> = report.judgement.broken().map(|(guarantee, _)| guarantee.to_string()).collect();
+    let broken: Vec<String> =
+        report.judgement.convictions().map(|(guarantee, _)| guarantee.to_string()).collect();
     let rows = [
         ("writes lost", format!("{} of {}", report.lost_writes, report.acked_writes)),
         ("broken", if broken.is_empty() { "none".into() } else { broken.join(" ") }),

@@ -75,7 +75,7 @@ pub struct Args {
     /// standard error.
     #[arg(long)]
     github: bool,
-    /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds.
+    /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds. The sum of each exemption goes to standard error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
     /// Also name the counters that stayed at 0 in all runs.
@@ -112,6 +112,10 @@ pub fn run(args: &Args) -> CommandResult {
     let written = write_files(args, scenario.as_ref(), corpus.as_ref(), &mutants, &mut findings);
     if args.json {
         print_line(&findings.to_json());
+    } else if args.digests {
+        for (exemption, uses) in &campaign.judgement.exemptions {
+            print_progress(&format!("exemption     {uses} {}", exemption.name()));
+        }
     }
     if args.github || std::env::var_os("GITHUB_ACTIONS").is_some() {
         // GitHub reads both streams. Programs that read the results read only standard output.

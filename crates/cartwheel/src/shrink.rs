@@ -107,6 +107,7 @@ pub fn write(
     let comment: String = about_failure.lines().map(|line| format!("# {line}\n")).collect();
     let name =
         path.file_stem().map_or_else(|| scenario.name.clone(), |name| name.to_string_lossy().into_owned());
+    let symptom = symptom.judge(report).map_or_else(|| symptom.to_string(), |judge| judge.to_string());
     let about = format!("Shrunk from seed {seed} of {}: {symptom}.", scenario.name);
     (scenario.name, scenario.about) = (name, about);
     let text = format!("{comment}\n{}", scenario.to_file());

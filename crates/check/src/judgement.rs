@@ -53,6 +53,66 @@ impl fmt::Display for Guarantee {
     }
 }
 
+/// A promise about availability beyond [`Guarantee::Writable`]. `Display` gives its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Service {
+    /// A get succeeds if enough nodes can be reached.
+    Readable,
+    /// After the faults, the cluster carries the load that it carried before.
+    Recovers,
+}
+
+impl Service {
+    /// The order is that of reports.
+    pub const ALL: &[Self] = &[Self::Readable, Self::Recovers];
+}
+
+impl fmt::Display for Service {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// Any of the judges. `Display` gives its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Judge {
+    /// Every run has these judges.
+    Guarantee(Guarantee),
+    /// Only the simulator's own workloads have these.
+    Service(Service),
+}
+
+impl Judge {
+    /// Returns what the judge demands.
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Guarantee(guarantee) => guarantee.words(),
+            Self::Service(Service::Readable) => "A get succeeds as long as enough nodes can be reached",
+            Self::Service(Service::Recovers) => "After faults, the cluster carries its load again",
+        }
+    }
+
+    /// Describes what has happened if the judge finds a violation.
+    pub fn problem(self) -> &'static str {
+        match self {
+            Self::Guarantee(guarantee) => guarantee.problem(),
+            Self::Service(Service::Readable) => "A get failed although enough nodes could be reached",
+            Self::Service(Service::Recovers) => "Requests kept failing after the faults had ended",
+        }
+    }
+}
+
+impl fmt::Display for Judge {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Guarantee(guarantee) => guarantee.fmt(f),
+            Self::Service(service) => service.fmt(f),
+        }
+    }
+}
+
 /// The result of one check. JSON names the variant in the field `outcome`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
@@ -164,9 +224,9 @@ exemptions! {
     OldDataKept = "old_data_kept": "Deleted keys may return from an old disk that may have the last copy of a write",
     CoordinatorFailed = "coordinator_failed": "A write may fail if its coordinator fails or is cut off meanwhile",
     DetectionTime = "detection_time": "Nodes need time to notice that a failure has ended",
-    ShortTimeout = "short_timeout": "A write fails if its time does not suffice to try the unreachable nodes",
+    ShortTimeout = "short_timeout": "A request fails if its time does not suffice for its messages, disks and unreachable nodes",
     SizeLimit = "size_limit": "A write is refused if its key would become too large",
-    Overloaded = "overloaded": "A node refuses writes while its queues are full",
+    Overloaded = "overloaded": "A node refuses requests while its queues are full",
     RivalRings = "rival_rings": "Reads may be stale while nodes use rings that were committed apart",
     HintRefused = "hint_refused": "Only anti-entropy repairs a home for which a hint was refused",
     CopyLost = "copy_lost": "Only anti-entropy replaces a copy or a hint that a fault has destroyed",
@@ -179,6 +239,9 @@ exemptions! {
 pub struct Judgement {
     /// The judges rule on every guarantee.
     pub guarantees: BTreeMap<Guarantee, Ruling>,
+    /// This is empty unless [`judge_service`](crate::judge_service) has ruled.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub service: BTreeMap<Service, Ruling>,
     /// The number of uses of each exemption. Unused ones have no entry.
     pub exemptions: BTreeMap<Exemption, u64>,
 }
@@ -190,9 +253,20 @@ impl Judgement {
         broken.map(|(guarantee, ruling)| (*guarantee, ruling))
     }
 
-    /// Returns whether no guarantee is broken. Some of them may not have been checked.
+    /// Returns the rulings on the guarantees, and then those on the service.
+    pub fn rulings(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
+        let guarantees = self.guarantees.iter().map(|(it, ruling)| (Judge::Guarantee(*it), ruling));
+        guarantees.chain(self.service.iter().map(|(it, ruling)| (Judge::Service(*it), ruling)))
+    }
+
+    /// Returns those [rulings](Self::rulings) that have violations.
+    pub fn convictions(&self) -> impl Iterator<Item = (Judge, &Ruling)> {
+        self.rulings().filter(|(_, ruling)| ruling.violations() > 0)
+    }
+
+    /// Returns whether no judge has found a violation. Some may have had no case.
     pub fn is_green(&self) -> bool {
-        self.broken().next().is_none()
+        self.convictions().next().is_none()
     }
 
     /// Counts `uses` more uses of `exemption`.
@@ -204,21 +278,23 @@ impl Judgement {
 
     /// Adds the cases, violations and exemptions of another run.
     pub fn add(&mut self, other: &Self) {
-        for (guarantee, ruling) in &other.guarantees {
-            self.guarantees
-                .entry(*guarantee)
-                .and_modify(|sum| sum.add(ruling))
-                .or_insert_with(|| ruling.clone());
-        }
+        add_rulings(&mut self.guarantees, &other.guarantees);
+        add_rulings(&mut self.service, &other.service);
         other.exemptions.iter().for_each(|(exemption, uses)| self.exempt(*exemption, *uses));
     }
 }
 
-/// Writes a line for each guarantee, and for each exemption that was used. Each line ends with a line break.
+fn add_rulings<K: Copy + Ord>(sums: &mut BTreeMap<K, Ruling>, others: &BTreeMap<K, Ruling>) {
+    for (judge, ruling) in others {
+        sums.entry(*judge).and_modify(|sum| sum.add(ruling)).or_insert_with(|| ruling.clone());
+    }
+}
+
+/// Writes a line for each judge, and for each exemption that was used. Each line ends with a line break.
 impl fmt::Display for Judgement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (guarantee, ruling) in &self.guarantees {
-            writeln!(f, "{:13} {}: {ruling}", guarantee.to_string(), guarantee.words())?;
+        for (judge, ruling) in self.rulings() {
+            writeln!(f, "{:13} {}: {ruling}", judge.to_string(), judge.words())?;
         }
         for (exemption, uses) in &self.exemptions {
             writeln!(f, "exemption     {uses} {}: {}", exemption.name(), exemption.limit())?;
@@ -236,6 +312,7 @@ mod tests {
         let of = |ruling| Judgement {
             guarantees: [(Guarantee::Kept, ruling)].into(),
             exemptions: [(Exemption::SizeLimit, 2)].into(),
+            ..Judgement::default()
         };
         let mut sum = Judgement::default();
         let mut add = |ruling| {

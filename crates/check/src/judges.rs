@@ -3,12 +3,16 @@
 //! Four guarantees concern the data, and each kind of key has its own rules for them (`versions`, `data_types`). The
 //! fifth concerns the requests (`writable`). The work is about linear in the number of requests.
 
+mod availability;
 mod data_types;
+mod service;
 #[cfg(test)]
 mod tests;
+mod timetable;
 mod versions;
 mod writable;
 
+pub use self::service::judge_service;
 use crate::history::Outcome;
 use crate::judgement::{Exemption, Guarantee, Judgement, Ruling};
 use crate::observations::{Change, KeyHistory, KeyKind, Listing, Observations, Write};
@@ -44,17 +48,32 @@ struct Docket {
     examples: Vec<String>,
 }
 
+impl Docket {
+    fn convict(&mut self, sentence: impl FnOnce() -> String) {
+        self.violations += 1;
+        if self.examples.len() < Ruling::EXAMPLES_MAX {
+            self.examples.push(sentence());
+        }
+    }
+
+    /// With a reason `why` the run says nothing, only a violation counts.
+    fn ruling(self, why: Option<&str>) -> Ruling {
+        let Self { cases, violations, examples } = self;
+        match why {
+            _ if violations > 0 => Ruling::Broken { cases: cases.max(violations), violations, examples },
+            Some(why) => Ruling::NotChecked { why: why.into() },
+            None => Ruling::Held { cases },
+        }
+    }
+}
+
 impl Court<'_> {
     fn count(&mut self, guarantee: Guarantee, cases: usize) {
         self.dockets[guarantee as usize].cases += cases as u64;
     }
 
     fn convict(&mut self, guarantee: Guarantee, sentence: impl FnOnce() -> String) {
-        let docket = &mut self.dockets[guarantee as usize];
-        docket.violations += 1;
-        if docket.examples.len() < Ruling::EXAMPLES_MAX {
-            docket.examples.push(sentence());
-        }
+        self.dockets[guarantee as usize].convict(sentence);
     }
 
     fn exempt(&mut self, exemption: Exemption) {
@@ -89,25 +108,18 @@ impl Court<'_> {
         let keys = &self.observations.keys;
         let is_written = keys.iter().any(|key| !key.writes.is_empty());
         let is_unread = keys.iter().any(|key| !key.writes.is_empty() && key.final_reads.is_empty());
-        for (guarantee, Docket { cases, violations, examples }) in
-            Guarantee::ALL.into_iter().zip(self.dockets)
-        {
+        for (guarantee, docket) in Guarantee::ALL.into_iter().zip(self.dockets) {
             let why = match guarantee {
                 _ if !is_written => Some("no client wrote"),
-                Guarantee::Writable => (cases == 0).then_some("no write could reach W nodes"),
+                Guarantee::Writable => (docket.cases == 0).then_some("no write could reach W nodes"),
                 _ if is_unread => Some("the final state was not read"),
-                _ if cases > 0 => None,
+                _ if docket.cases > 0 => None,
                 Guarantee::Kept => Some("no value was acknowledged"),
                 Guarantee::Once => Some("clients repeated every write"),
                 Guarantee::AllShown => Some("no writes were concurrent where all versions are kept"),
                 Guarantee::StaysDeleted => Some("nothing was deleted or replaced"),
             };
-            let ruling = match why {
-                _ if violations > 0 => Ruling::Broken { cases: cases.max(violations), violations, examples },
-                Some(why) => Ruling::NotChecked { why: why.into() },
-                None => Ruling::Held { cases },
-            };
-            self.judgement.guarantees.insert(guarantee, ruling);
+            self.judgement.guarantees.insert(guarantee, docket.ruling(why));
         }
         self.judgement
     }

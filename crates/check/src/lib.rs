@@ -3,7 +3,7 @@
 //! lists the writes that its client had seen.
 //!
 //! [`judge_guarantees`] rules on the five [`Guarantee`]s of the README. It sees only [`Observations`]: what clients sent
-//! and got, the faults, and the final reads.
+//! and got, the faults, and the final reads. [`judge_service`] rules on gets, and on the load after faults.
 //!
 //! [`check_history`] compares the writes with what each replica holds at the end. It demands the following:
 //!
@@ -22,6 +22,7 @@ mod convergence;
 mod durability;
 mod former_names;
 mod history;
+mod internals;
 mod judgement;
 mod judges;
 mod knowledge;
@@ -34,8 +35,9 @@ pub use durability::lost;
 #[doc(hidden)]
 pub use former_names::*;
 pub use history::{Copies, Copy, History, Operation, Outcome, WriteId};
-pub use judgement::{Exemption, Guarantee, Judgement, Ruling};
-pub use judges::judge_guarantees;
+pub use internals::{FailedGet, Internals, Load, Peaks, ServiceLog};
+pub use judgement::{Exemption, Guarantee, Judge, Judgement, Ruling, Service};
+pub use judges::{judge_guarantees, judge_service};
 pub use observations::{
     Attempt, Change, Delays, Failure, KeyHistory, KeyKind, Listing, Observations, Outage, Part, Read,
     Reading, Write,

@@ -30,12 +30,14 @@ pub struct Observations {
     pub has_exact_clocks: bool,
     /// The times that the cluster needs, according to its settings.
     pub delays: Delays,
+    /// Only a simulator has these facts.
+    pub internals: Option<crate::Internals>,
 }
 
 /// The times that a cluster needs to deal with failures.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Delays {
-    /// A write takes at most this long if nothing fails.
+    /// A write takes at most this long if nothing fails. The measured times of [`Internals`](crate::Internals) replace it.
     pub write_ns: u64,
     /// A write takes at most this much longer for each node that it tries in vain.
     pub try_ns: u64,
@@ -172,7 +174,7 @@ pub struct Attempt {
 pub struct Failure {
     /// The error, in a few words.
     pub error: String,
-    /// The limit of the product that the error names, if any.
+    /// The limit of the product that the attempt is proven to have reached, if any.
     pub limit: Option<crate::Exemption>,
     /// The time that the node had for the request.
     pub timeout_ns: u64,

@@ -118,7 +118,9 @@ impl ClientTasks {
             |quorum: Quorum| quorum.resolve(Quorum::Majority, self.cluster.n).map_or(0, usize::from);
         let (w, pw) = (resolve(self.cluster.w.0), options.pw.map_or(0, resolve));
         let limit = match &error {
-            error if error.starts_with("409") => Some(Exemption::SizeLimit),
+            error if error.starts_with("409") => {
+                self.cluster.siblings_bytes_max.and(Some(Exemption::SizeLimit))
+            }
             error => error.contains("overload").then_some(Exemption::Overloaded),
         };
         let timeout_ns = ask.timeout.unwrap_or(self.cluster.request_timeout).ns();

@@ -72,6 +72,7 @@ impl Director<'_> {
         let mut state = self.client_tasks.state();
         let mut observations = Observations::default();
         observations.keys = state.clients.take_key_histories();
+        outages::drop_unproven_overloads(&mut observations.keys);
         observations.outages = self.outages.outages(self.scenario, &state.successes);
         observations.delays = outages::delays(self.scenario);
         let judgement = judge_guarantees(&observations);

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use cartwheel_check::{Delays, Outage, Part};
+use cartwheel_check::{Delays, Exemption, KeyHistory, Outage, Part};
 use cartwheel_sim::Scenario;
 use cartwheel_sim::scenario::Fault;
 
@@ -86,6 +86,23 @@ impl OutageLog {
     }
 }
 
+/// Nobody outside sees the queues of a node. So its refusal for overload counts only if, within one timeout of it, some write
+/// has waited as long as a queue must be for that: a fortieth of the timeout.
+pub fn drop_unproven_overloads(keys: &mut [KeyHistory]) {
+    let attempts = keys.iter().flat_map(|key| &key.writes).flat_map(|write| &write.attempts);
+    let waits: Vec<_> =
+        attempts.map(|it| (it.began_ns, it.ended_ns)).filter(|(_, ns)| *ns < u64::MAX).collect();
+    for attempt in keys.iter_mut().flat_map(|key| &mut key.writes).flat_map(|write| &mut write.attempts) {
+        let Some(failure) = &mut attempt.failure else { continue };
+        let (at_ns, timeout_ns) = (attempt.began_ns, failure.timeout_ns);
+        let proves = |&(from_ns, until_ns): &(u64, u64)| {
+            until_ns >= from_ns + timeout_ns / 40
+                && at_ns.clamp(from_ns, until_ns).abs_diff(at_ns) <= timeout_ns
+        };
+        failure.limit.take_if(|limit| *limit == Exemption::Overloaded && !waits.iter().any(proves));
+    }
+}
+
 pub fn delays(scenario: &Scenario) -> Delays {
     let cluster = &scenario.cluster;
     Delays {
@@ -111,5 +128,30 @@ mod tests {
         let outages = log.outages(&scenario, &[(2, 5), (1, 70), (2, 90), (2, 80)]);
         let periods: Vec<_> = outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
         assert_eq!(periods, [(10..=12, false), (12..=60, true), (60..=80, false)]);
+    }
+
+    #[test]
+    fn a_refusal_for_overload_counts_only_close_to_a_slow_write() {
+        use cartwheel_check::{Attempt, Change, Failure, Outcome, Write, WriteId};
+        let failure = Failure { limit: Some(Exemption::Overloaded), timeout_ns: 1_000, ..Failure::default() };
+        let attempt = |(began_ns, ended_ns)| Attempt {
+            node: 1,
+            began_ns,
+            ended_ns,
+            outcome: Outcome::Refused,
+            failure: Some(failure.clone().into()),
+        };
+        let attempts = [(0, 500), (600, 601), (5_000, 5_001)].map(attempt).into();
+        let mut keys = [KeyHistory::default()];
+        keys[0].writes.push(Write {
+            id: WriteId(1),
+            client: 1,
+            change: Change::Put,
+            seen: Vec::new(),
+            attempts,
+        });
+        drop_unproven_overloads(&mut keys);
+        let is_excused = |attempt: &Attempt| attempt.failure.as_ref().unwrap().limit.is_some();
+        assert_eq!(Vec::from_iter(keys[0].writes[0].attempts.iter().map(is_excused)), [true, true, false]);
     }
 }

@@ -117,13 +117,14 @@ impl<'a> Simulator<'a> {
         Self {
             scenario,
             agenda: Agenda::new(scenario, streams),
-            network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams),
+            network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams)
+                .with_request_timeout(scenario.cluster.request_timeout.ns()),
             calls: Calls::default(),
             host: None,
             operator: Operator::default(),
             faults: Faults::new(scenario, streams),
             rest: RestPhase::default(),
-            oracle: Oracle::new(scenario),
+            oracle: Oracle::new(scenario, further),
             checkpoints: Checkpoints::default(),
             meter: Meter::default(),
             audience: Audience::new(observers, scenario, &nodes, &clients),

@@ -99,6 +99,7 @@ impl Findings<'_> {
             "wall_seconds": self.took.as_secs_f64(),
             "happened": self.campaign.happened,
             "guarantees": self.campaign.judgement.guarantees,
+            "service": self.campaign.judgement.service,
             "exemptions": self.campaign.judgement.exemptions,
             "missed_faults": self.missed_faults,
             "nothing_checked": self.nothing_checked(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cartwheel_check::Guarantee;
+use cartwheel_check::{Guarantee, Service};
 use cartwheel_core::version::Policy;
 use serde::{Deserialize, Serialize};
 use strum::{Display, VariantArray};
@@ -153,11 +153,12 @@ impl Promise {
     }
 
     /// Returns the names of all checks: an oracle for each promise, two that compare the final state with the writes,
-    /// and a judge for each guarantee.
+    /// and the judges.
     pub fn oracles() -> BTreeSet<String> {
         let names = Self::VARIANTS.iter().map(ToString::to_string);
         names
             .chain(Guarantee::ALL.map(|guarantee| guarantee.to_string()))
+            .chain(Service::ALL.iter().map(ToString::to_string))
             .chain(["NoLostAck".into(), "Converge".into()])
             .collect()
     }

@@ -6,13 +6,12 @@ pub(super) mod listings;
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::listing::{ListingOp, ListingRequest};
-use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, Needs, NodeInput};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientRequest, Input, NodeInput};
 
 use self::calls::{Call, call_expires_ns};
 use super::Simulator;
 use super::agenda::Event;
 use super::agenda::event_seeds::{EventPlace, Subject};
-use super::judging::failures::failure_of;
 use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Span};
@@ -49,9 +48,9 @@ impl Simulator<'_> {
                 key: ask.key.clone(),
                 needs: None,
                 ring: None,
-                offered_to: Vec::new(),
-                without_room: Vec::new(),
-                has_met_size_limit: false,
+                is_get: matches!(ask.op, ClientOp::Get(_)),
+                sent_ns: self.agenda.now(),
+                concurrent: self.calls.count(),
                 has_reached_node: false,
                 expires_ns,
                 seed,
@@ -86,13 +85,8 @@ impl Simulator<'_> {
         }
         if let Some(call) = self.calls.get_mut(request.call) {
             call.has_reached_node = true;
-            if let ClientOp::Put { options, .. } | ClientOp::Update { options, .. } = &request.op
-                && let Some(status) = self.nodes[node].status()
-            {
-                call.needs = Needs::of_write(options, &status.effective_props_of_key(&request.key)).ok();
-                call.ring = Some(status.cluster().ring.clone());
-            }
         }
+        self.note_demand(node, &request);
         self.nodes[node].client_requests += 1;
         match self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
             true => self.handle(node, NodeInput::GetForWrite(request)),
@@ -123,12 +117,13 @@ impl Simulator<'_> {
             return self.end_application_call(id, &call, AttemptFailure::of(result, has_reached_node), false);
         }
         match &result {
-            Some(Err(error)) => self.explain_failure(&call, Some(error)),
+            Some(Ok(_)) => self.note_success(&call),
+            Some(Err(error)) => self.note_failure(&call, Some(error)),
             None if has_reached_node => {
                 self.note_abandoned_attempt(client);
-                self.explain_failure(&call, None);
+                self.note_failure(&call, None);
             }
-            _ => {}
+            None => {}
         }
         if let (Some(Ok(_)), Some(began)) = (&result, self.clients.waiting_since(client)) {
             self.meter.timeline.record_request(self.agenda.now(), self.agenda.now() - began);
@@ -195,15 +190,6 @@ impl Simulator<'_> {
         let timeout = ClientError::Timeout { needed: 1, got: 0 };
         let next = self.clients.on_response(client, self.agenda.now(), Some(Err(timeout)), true);
         self.schedule_client(client, next);
-    }
-
-    /// Tells the client of a failed write what the write would have needed. Without `error`, the connection broke.
-    fn explain_failure(&mut self, call: &Call, error: Option<&ClientError>) {
-        if let Some(failure) =
-            failure_of(self.scenario, &self.nodes, call, &self.clients.ask(call.client), error)
-        {
-            self.clients.explain_failure(call.client, failure);
-        }
     }
 
     fn measure_finished_request(&mut self) {

@@ -220,6 +220,10 @@ impl Simulator<'_> {
             self.calls.listings.final_listings(self.scenario, &self.clients, &self.rest.final_reads);
         let earlier = self.checkpoints.take_judgement(&self.rest.final_reads);
         let mut judgement = self.evidence().1.judge_guarantees(listings);
+        if self.host.is_none() {
+            let log = std::mem::take(&mut self.oracle.facts.service.log);
+            judgement.add(&self.evidence().1.judge_service(&log));
+        }
         judgement.add(&earlier);
         let findings = &self.oracle.findings;
         findings.exemptions.iter().for_each(|(exemption, uses)| judgement.exempt(*exemption, *uses));

@@ -2,13 +2,17 @@
 //! requests, the faults and the final reads.
 
 pub(super) mod checkpoints;
-pub(super) mod failures;
+mod disk_queues;
+pub(super) mod facts;
+mod failures;
+pub(super) mod limits;
+mod service;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::{
     Copies, Copy, Delays, DivergedKey, History, Judgement, KeyHistory, KeyKind, Observations, Outage,
-    Outcome, Part, Verdict, judge_guarantees,
+    Outcome, Part, ServiceLog, Verdict, judge_guarantees, judge_service,
 };
 use cartwheel_core::Key;
 use cartwheel_core::version::{Policy, Siblings, Version};
@@ -24,9 +28,6 @@ use super::oracle::Oracle;
 use super::workload::Clients;
 use crate::scenario::{Counter, KindSpec, Promise, Scenario};
 use crate::views::report::Violations;
-
-/// A write without faults takes at most this long: a few messages and syncs, none of which is slow enough to be an outage.
-const WRITE_NS: u64 = 600_000_000;
 
 /// Judging completes and trims the records of a run. It cannot schedule an event or change a node.
 pub(crate) struct Evidence<'a> {
@@ -122,6 +123,10 @@ impl Evidence<'_> {
         judge_guarantees(&observations)
     }
 
+    pub fn judge_service(&self, log: &ServiceLog) -> Judgement {
+        judge_service(&self.observations(), log)
+    }
+
     /// `key` is the index of the key if `history` has plain values.
     fn with_kind(&self, key: usize, mut history: KeyHistory) -> KeyHistory {
         if history.kind == KeyKind::Siblings
@@ -142,6 +147,8 @@ impl Evidence<'_> {
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();
+        let internals = observations.internals.insert(self.oracle.facts.internals(self.agenda.now()));
+        internals.message_times = self.network.outages.times.clone();
         observations.outages = self.oracle.node_outages.until(self.agenda.now());
         observations.outages.extend(self.network.outages.iter().map(|outage| Outage {
             part: Part::Link(outage.link.0.number(), outage.link.1.number()),
@@ -154,7 +161,8 @@ impl Evidence<'_> {
     fn delays(&self) -> Delays {
         let cluster = &self.scenario.cluster;
         Delays {
-            write_ns: WRITE_NS,
+            // The judges measure this time.
+            write_ns: 0,
             // A node may be tried as the coordinator, and then as a replica.
             try_ns: 2 * cluster.replica_timeout.ns(),
             // Each node probes one other in each period, and a suspicion takes several periods to become certain.

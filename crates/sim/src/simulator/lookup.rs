@@ -35,6 +35,10 @@ impl<K: std::hash::Hash + Eq, V> Lookup<K, V> {
         self.0.remove(key)
     }
 
+    pub fn any(&self, is_wanted: impl Fn(&V) -> bool) -> bool {
+        self.0.values().any(is_wanted)
+    }
+
     pub fn clear(&mut self) {
         self.0.clear();
     }

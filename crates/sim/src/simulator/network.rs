@@ -75,6 +75,12 @@ impl Network {
         }
     }
 
+    /// A request must bear messages that are late by a twentieth of its time.
+    pub fn with_request_timeout(mut self, timeout_ns: u64) -> Self {
+        self.outages.late_ns = timeout_ns / 20;
+        self
+    }
+
     /// Returns the delay of each copy that arrives, in nanoseconds. A lost message has no copies.
     pub fn send(
         &mut self,
@@ -88,6 +94,7 @@ impl Network {
         let (latency, distance) =
             (self.latency_of(message), self.sites.between_nodes(from.position(), to.position()));
         let first = latency.sample_with(distance, &mut draws);
+        let usual_ns = latency.usual_ns() + distance.map_or(0, Latency::usual_ns);
         let is_lost = draws.happens(self.spec.loss.chance());
         let is_doubled = draws.happens(self.spec.duplication.chance());
         let second = if is_doubled { latency.sample_with(distance, &mut draws) } else { 0 };
@@ -101,7 +108,7 @@ impl Network {
         if is_dropped || (is_lost && !self.is_healed) {
             self.lost += 1;
             if !is_dropped {
-                self.outages.on_message(now_ns, (from, to), message, None);
+                self.outages.on_message(now_ns, (from, to), message, (None, usual_ns));
             }
             return [None, None].into_iter().flatten();
         }
@@ -113,7 +120,7 @@ impl Network {
         let is_limited = self.spec.bandwidth_kib > 0 && !self.is_healed;
         let queued_ns = if is_limited { self.transmit(now_ns, (from, to), size(message)) } else { 0 };
         let first = first.saturating_mul(slowness).saturating_add(late_by).saturating_add(queued_ns);
-        self.outages.on_message(now_ns, (from, to), message, Some(first));
+        self.outages.on_message(now_ns, (from, to), message, (Some(first), usual_ns));
         [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
     }
 

@@ -66,6 +66,11 @@ impl Nodes {
         self.processes.iter_mut()
     }
 
+    #[cfg(test)]
+    pub fn into_processes(self) -> Vec<Process> {
+        self.processes
+    }
+
     pub fn indexed(&self) -> impl Iterator<Item = (&Process, NodeIndex)> {
         self.iter().zip(self.indexes())
     }

@@ -11,6 +11,8 @@ mod data_types;
 mod dots;
 mod durable;
 mod ending;
+#[cfg(test)]
+mod exemption_tests;
 mod expiry;
 mod findings;
 mod forgetting;
@@ -81,7 +83,8 @@ use self::saved_state::SavedStateOracle;
 use self::siblings::SiblingOracle;
 use self::version_drops::VersionDrops;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Promise, Scenario};
+use crate::scenario::{FurtherKeys, Promise, Scenario};
+use crate::simulator::judging::facts::{Facts, KeyFact};
 use crate::simulator::lookup::Lookup;
 use crate::simulator::nodes::disk::Loss;
 use crate::views::words::{join, seconds};
@@ -93,6 +96,7 @@ const INSPECTION_INTERVAL_NS: u64 = 250_000_000;
 pub(crate) struct Oracle {
     pub findings: Findings,
     pub node_outages: NodeOutages,
+    pub facts: Facts,
     dots: DotOracle,
     pub once_per_request: OncePerRequestOracle,
     pub version_drops: VersionDrops,
@@ -134,13 +138,14 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    pub fn new(scenario: &Scenario) -> Self {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
         let cluster = &scenario.cluster;
         let policy = if cluster.last_write_wins { Policy::LastWriteWins } else { Policy::KeepSiblings };
         let ignores_owners = matches!(scenario.flaw, Some(Flaw::AmnesiaReusesActor | Flaw::ActorFromClock));
         Self {
             findings: Findings::new(policy),
             node_outages: NodeOutages::new(cluster.nodes + cluster.spares),
+            facts: Facts::new(scenario, further),
             dots: DotOracle::new(ignores_owners),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
             data_types: DataTypeOracle::new(cluster.converges()),
@@ -166,6 +171,7 @@ impl Oracle {
     pub fn on_crash(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let id = node.id();
         self.node_outages.on_stop(snapshot.at_ns, node);
+        self.facts.on_stop(snapshot.at_ns, node);
         self.quorums.on_crash(id);
         self.regular_reads.on_crash(id);
         self.overlap.on_crash(id);
@@ -192,7 +198,7 @@ impl Oracle {
 
     pub fn on_disk_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.on_disk_lost(snapshot, node);
-        self.overlap.on_disk_restored();
+        self.overlap.on_disk_restored(snapshot.disk(node.id()).cluster.as_ref().map(|saved| &saved.ring));
         self.recovery.on_disk_restored(node.id());
         self.outdated_disks.insert(node.id());
     }
@@ -217,7 +223,7 @@ impl Oracle {
         self.outdated_disks.insert(node.id());
         self.known.losses.on_key_lost(snapshot.at_ns, node.id(), key);
         self.regular_reads.on_copy_lost(node.id(), Some(key));
-        self.overlap.on_data_lost(|of| of == key);
+        self.overlap.on_data_lost(|of| of == key && snapshot.homes(key).contains(&node.id()));
         self.new_losses.push(Some(key.clone()));
         self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after a key was wiped");
@@ -247,7 +253,8 @@ impl Oracle {
     }
 
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
-        self.node_outages.on_input(snapshot, node, input);
+        self.node_outages.on_input(snapshot, node);
+        self.facts.on_input(snapshot, node, input);
         self.expiry.on_input(snapshot, node);
         let node = node.id();
         self.is_serving_peer = false;
@@ -258,6 +265,7 @@ impl Oracle {
                     _ => request.request,
                 };
                 self.quorums.on_request(snapshot, node, id, request);
+                self.findings.one_value.on_use(snapshot, node, &request.key);
                 self.expiry.on_request(snapshot, node, request);
                 // This check takes longer with each write, and the run of an application forgets none.
                 if !self.data_types.is_of_application {
@@ -274,7 +282,7 @@ impl Oracle {
             Input::Peer { from, message: Message::Replica(message) } => {
                 self.is_serving_peer =
                     matches!(message, ReplicaMessage::Read { .. } | ReplicaMessage::ReadDigest { .. });
-                self.on_replica_message(node, *from, message);
+                self.on_replica_message(snapshot.at_ns, node, *from, message);
             }
             // After a change of the cluster's state, a node may continue requests of its own clients.
             Input::Peer { message: Message::Membership(_), .. } => {}
@@ -299,12 +307,15 @@ impl Oracle {
             // The oracle knows only the queries that the built-in workload makes.
             Input::Coverage(_) if self.data_types.is_of_application => {}
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request),
-            Input::Admin(request) => self.findings.one_value.on_request(snapshot.at_ns, &request.op),
+            Input::Admin(request) => {
+                self.facts.service.log.loads = None;
+                self.findings.one_value.on_request(snapshot.at_ns, &request.op);
+            }
             Input::Storage(_) | Input::Timeout => {}
         }
     }
 
-    fn on_replica_message(&mut self, node: NodeId, from: NodeId, message: &ReplicaMessage) {
+    fn on_replica_message(&mut self, at_ns: u64, node: NodeId, from: NodeId, message: &ReplicaMessage) {
         if let Some(op) = message.acknowledges() {
             self.known.replica_requests.on_acknowledgement(node, op, from);
         }
@@ -314,11 +325,15 @@ impl Oracle {
             _ => return,
         };
         if let Some(read) = self.known.replica_requests.get(node, *op) {
+            if held.is_err() {
+                self.facts.note(at_ns, &read.key, KeyFact::Digest(NodeIndex::from_id(node)));
+            }
             self.quorums.on_replica_state(node, from, read.at_ns, &read.key, held);
         }
     }
 
     pub fn on_output(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, output: &Output) {
+        self.facts.on_output(snapshot, node, output);
         let node = node.id();
         self.rest.on_output(snapshot.at_ns, node, output);
         self.quorums.end_waits(snapshot, node);
@@ -352,17 +367,20 @@ impl Oracle {
                 }
             }
             Output::Storage(request) => {
-                self.node_outages.on_storage_request(snapshot.at_ns, NodeIndex::from_id(node), request);
+                if let StorageOp::Apply { key, .. } = &request.op {
+                    self.findings.one_value.on_use(snapshot, node, key);
+                }
                 if let StorageOp::Read { key } = &request.op
                     && !self.is_serving_peer
                 {
                     self.local_reads.insert((node, request.ticket), (snapshot.at_ns, key.clone()));
                 }
             }
-            Output::Event(Event::RingSuperseded { .. }) => self.overlap.on_rings_collided(),
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
-            Output::Event(Event::HintRefused { home, key }) => self.hints_suffice.on_hint_refused(*home, key),
+            Output::Event(Event::HintRefused { home, key }) => {
+                self.on_hint_refused(snapshot, node, *home, key)
+            }
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.recovery.on_partition_recovered(node, *partition);
             }
@@ -381,6 +399,14 @@ impl Oracle {
                 self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
             }
             Output::Send { .. } | Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } => {}
+        }
+    }
+
+    fn on_hint_refused(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, home: NodeId, key: &Key) {
+        let node = NodeIndex::from_id(node);
+        if self.facts.hint_room.is_full(&snapshot.processes[node.position()].config, home) {
+            self.facts.note(snapshot.at_ns, key, KeyFact::NoRoom(node));
+            self.hints_suffice.on_hint_refused(snapshot.at_ns, home, key);
         }
     }
 
@@ -461,6 +487,7 @@ impl Oracle {
         self.last_inspection_ns = snapshot.at_ns;
         self.inspections += 1;
         self.findings.one_value.inspect(snapshot);
+        self.facts.inspect(snapshot);
         self.overlap.inspect(snapshot);
         self.hints.inspect(snapshot, &mut self.findings);
         self.hints_suffice.finish_old_puts(snapshot);

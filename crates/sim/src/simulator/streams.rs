@@ -81,6 +81,13 @@ impl Streams {
         seed
     }
 
+    /// Returns a further stream for the options of a swarm scenario. Subjects are counted from 1.
+    pub(crate) fn of_swarm_subject(self, subject: u8) -> Stream {
+        let mut seed = self.seed(Component::Swarm);
+        seed[31] = subject;
+        Stream(ChaCha8Rng::from_seed(seed))
+    }
+
     /// Each call starts the stream from its beginning.
     pub fn stream(self, component: Component) -> Stream {
         Stream(ChaCha8Rng::from_seed(self.seed(component)))

@@ -8,7 +8,7 @@ mod text;
 use std::collections::BTreeMap;
 
 use cartwheel_check::{DivergedKey, Verdict};
-pub use cartwheel_check::{Exemption, Guarantee, Judgement, Ruling};
+pub use cartwheel_check::{Exemption, Guarantee, Judge, Judgement, Ruling, Service};
 use serde::{Deserialize, Deserializer, Serialize};
 
 pub use self::measurements::{Measurements, NodeLoad, Traffic};
@@ -55,8 +55,8 @@ pub struct Expectation {
 /// The result of a run. `--json` prints all of it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// The rulings on the five guarantees, and the exemptions that judges and oracles have used. In JSON, these are the
-    /// fields `guarantees` and `exemptions`.
+    /// The rulings of the judges, and the exemptions that judges and oracles have used. In JSON, these are the
+    /// fields `guarantees`, `service` and `exemptions`.
     #[serde(flatten)]
     pub judgement: Judgement,
     /// The ruling of each oracle, by its name.
@@ -179,7 +179,7 @@ impl Report {
         let broken = self.promises.iter().flat_map(|(promise, broken)| {
             broken.examples.iter().map(move |example| format!("{promise}: {example}"))
         });
-        let guarantees = self.judgement.broken().flat_map(|(guarantee, ruling)| {
+        let guarantees = self.judgement.convictions().flat_map(|(guarantee, ruling)| {
             ruling.examples().iter().map(move |example| format!("{guarantee}: {example}"))
         });
         lost.chain(guarantees).chain(diverged).chain(broken).chain(unfinished).collect()
@@ -237,7 +237,7 @@ impl Report {
         for (promise, broken) in self.promises.iter().filter(|(it, _)| self.has_checked(&it.to_string())) {
             found.extend(at_most(&format!("{promise} broken"), broken.count, 0));
         }
-        for (guarantee, ruling) in self.judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0) {
+        for (guarantee, ruling) in self.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0) {
             found.extend(at_most(&format!("{guarantee} broken"), ruling.violations(), 0));
         }
         let (actual, min) = (self.availability, expect.availability_min.value());

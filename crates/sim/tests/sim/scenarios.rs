@@ -157,6 +157,7 @@ fn the_general_swarm_is_green() {
     let campaign =
         fuzz_by(0..150, 2, FailurePolicy::KeepGoing, |seed| Some(swarm::file(seed).run(seed)), |_| true);
     assert_eq!(campaign.seeds, 150);
+    assert_eq!(campaign.judgement.rulings().filter(|(_, ruling)| ruling.cases() > 0).count(), 7);
     let failed: Vec<String> =
         campaign.failures.iter().map(|r| format!("{}: {}", r.seed, r.summary())).collect();
     assert!(failed.is_empty(), "{failed:#?}");

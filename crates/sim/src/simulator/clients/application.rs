@@ -17,7 +17,6 @@ use crate::scenario::{AppVisit, FurtherKeys, Scenario, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
-use crate::simulator::judging::failures::failure_of;
 use crate::simulator::observers::Observers;
 pub use crate::simulator::search::shrink::application::shrink;
 pub use crate::simulator::workload::AttemptFailure;
@@ -322,15 +321,13 @@ impl<'a> Simulator<'a> {
     ) {
         let Some((ticket, attempt)) = self.host().attempts.remove(&id) else { return };
         let failure = match &result {
-            _ if !is_unconditional(&attempt.request.op) => None,
+            _ if call.is_get || !is_unconditional(&attempt.request.op) => None,
             Err(AttemptFailure::Error(
                 ClientError::Invalid(_) | ClientError::NoType | ClientError::Refused(_),
             )) => None,
-            Err(AttemptFailure::Error(error)) => {
-                failure_of(self.scenario, &self.nodes, call, &attempt.request, Some(error))
-            }
+            Err(AttemptFailure::Error(error)) => self.failure_of(call, &attempt.request, Some(error)),
             Err(AttemptFailure::Disconnected) if !is_abandoned => {
-                failure_of(self.scenario, &self.nodes, call, &attempt.request, None)
+                self.failure_of(call, &attempt.request, None)
             }
             _ => None,
         };

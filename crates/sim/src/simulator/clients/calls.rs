@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::id::CallId;
 use cartwheel_core::ring::Ring;
-use cartwheel_core::{Event as CoreEvent, Key, Needs};
+use cartwheel_core::{Key, Needs};
 
 use super::listings::Listings;
 use crate::node_index::NodeIndex;
@@ -23,16 +23,14 @@ pub(crate) struct Call {
     pub client: usize,
     pub node: NodeIndex,
     pub key: Key,
-    /// A write needs this quorum, according to the properties that its node knew when it arrived.
+    /// The request needs this quorum, according to the properties that its node knew when it arrived.
     pub needs: Option<Needs>,
-    /// The ring that the node knew when a write arrived.
+    /// The ring that the node knew when the request arrived.
     pub ring: Option<Ring>,
-    /// The numbers of the nodes that were asked to coordinate a write of the key meanwhile.
-    pub offered_to: Vec<u32>,
-    /// The numbers of the nodes that have refused a hint for the key meanwhile.
-    pub without_room: Vec<u32>,
-    /// This is true if a node has refused a write of the key meanwhile, because of the size of its siblings.
-    pub has_met_size_limit: bool,
+    pub is_get: bool,
+    pub sent_ns: u64,
+    /// The number of other calls that were under way then.
+    pub concurrent: usize,
     pub has_reached_node: bool,
     /// The client gives up at this time if the node is paused.
     pub expires_ns: u64,
@@ -58,6 +56,10 @@ impl Calls {
         self.running.insert(id, call);
     }
 
+    pub fn count(&self) -> usize {
+        self.running.len()
+    }
+
     pub fn get(&self, id: CallId) -> Option<&Call> {
         self.running.get(&id)
     }
@@ -79,27 +81,6 @@ impl Calls {
     pub fn schedule_timeouts(&mut self, agenda: &mut Agenda, node: NodeIndex) {
         for (call, Call { expires_ns, .. }) in self.running.iter().filter(|(_, call)| call.node == node) {
             agenda.schedule_at((*expires_ns).max(agenda.now()), Event::ClientTimeout { call: *call });
-        }
-    }
-
-    /// Notes for the running writes of a key which nodes deal with them.
-    pub fn observe_writes(&mut self, node: NodeIndex, event: &CoreEvent) {
-        let (CoreEvent::Forwarded { key, .. }
-        | CoreEvent::HintRefused { key, .. }
-        | CoreEvent::SiblingRefused { key, .. }) = event
-        else {
-            return;
-        };
-        let is_write_of_key = |call: &&mut Call| call.needs.is_some() && call.key == *key;
-        for call in self.running.values_mut().filter(is_write_of_key) {
-            match event {
-                CoreEvent::Forwarded { to, .. } if call.node == node => {
-                    call.offered_to.push(NodeIndex::from_id(*to).number());
-                }
-                CoreEvent::HintRefused { .. } => call.without_room.push(node.number()),
-                CoreEvent::SiblingRefused { .. } => call.has_met_size_limit = true,
-                _ => {}
-            }
         }
     }
 }

@@ -22,6 +22,7 @@ impl Simulator<'_> {
     pub fn inject(&mut self, origin: Origin, fault: &Fault) {
         if !matches!(fault, Fault::After { .. }) {
             self.record(|recorder, snapshot| recorder.record_fault(snapshot, fault));
+            self.oracle.facts.on_fault(self.agenda.now(), fault, self.scenario.duration.ns());
             self.faults.healing.note_possible_loss(self.agenda.now(), fault, 0);
         }
         let strike = match fault {

@@ -164,6 +164,7 @@ impl Checkpoints {
     pub fn take_judgement(&mut self, reads: &FinalReads) -> Judgement {
         let (mut judgement, is_read) = (mem::take(&mut self.judgement), reads.are_complete());
         judgement.guarantees.retain(|_, ruling| ruling.violations() > 0 || (is_read && ruling.cases() > 0));
+        judgement.service.retain(|_, ruling| ruling.cases() > 0);
         judgement
     }
 
@@ -203,11 +204,15 @@ impl Checkpoints {
         self.judgement.add(&difference(&with_old_writes, &without_them));
 
         run.oracle.forget(run.clients.truth(), run.clients.keys(), &obsolete, is_old);
+        let old_gets = run.oracle.facts.service.take_gets_before(at_ns);
+        self.judgement.add(&run.judge_service(&old_gets));
         let delays = run.delays();
-        let oldest_ns = run.clients.log.first_failure_ns().map_or(at_ns, |ns| ns.min(at_ns));
+        let gets = run.oracle.facts.service.log.failed_gets.iter().map(|get| get.attempt.began_ns);
+        let oldest_ns = gets.chain(run.clients.log.first_failure_ns()).fold(at_ns, u64::min);
         let needed_ns = oldest_ns.saturating_sub(delays.detection_ns + delays.recovery_ns);
         run.network.outages.forget_before(needed_ns);
         run.oracle.node_outages.forget_before(needed_ns);
+        run.oracle.facts.forget_before(needed_ns);
         run.meter.count(Counter::Checkpoints);
     }
 

@@ -1,14 +1,12 @@
-//! Records when links did not carry the messages of writes, so that a judge can tell which nodes could be reached.
+//! Records when links did not carry the messages of requests, so that a judge can tell which nodes could be reached.
 
 use std::collections::BTreeMap;
 
+use cartwheel_check::Peaks;
 use cartwheel_core::message::Message;
 
 use super::LinkFault;
 use crate::node_index::NodeIndex;
-
-/// A message that takes longer than this has met a fault, even if the scenario lists none.
-const LATE_NS: u64 = 50_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct LinkOutage {
@@ -22,6 +20,12 @@ pub struct LinkOutage {
 
 #[derive(Debug, Default)]
 pub struct LinkOutages {
+    /// A message that takes this much longer than is usual on its link has met a fault, even if the scenario lists none.
+    pub late_ns: u64,
+    /// The times of the other messages.
+    pub times: Peaks,
+    /// The last time at which a message was lost or late.
+    pub last_mishap_ns: Option<u64>,
     ended: Vec<LinkOutage>,
     lasting: BTreeMap<(NodeIndex, NodeIndex), Vec<LinkOutage>>,
 }
@@ -51,18 +55,22 @@ impl LinkOutages {
         now_ns: u64,
         link: (NodeIndex, NodeIndex),
         message: &Message,
-        takes_ns: Option<u64>,
+        (takes_ns, usual_ns): (Option<u64>, u64),
     ) {
-        if takes_ns.is_none_or(|ns| ns > LATE_NS)
-            && matches!(message, Message::Replica(_) | Message::Forward(_))
-        {
-            let until_ns = now_ns.saturating_add(takes_ns.unwrap_or(0));
-            self.ended.push(LinkOutage { link, fault: None, from_ns: now_ns, until_ns });
+        if !matches!(message, Message::Replica(_) | Message::Forward(_)) {
+            return;
         }
+        if let Some(takes_ns) = takes_ns.filter(|ns| *ns <= usual_ns + self.late_ns) {
+            return self.times.note(now_ns, takes_ns);
+        }
+        let until_ns = now_ns.saturating_add(takes_ns.unwrap_or(0));
+        self.last_mishap_ns = self.last_mishap_ns.max(Some(until_ns));
+        self.ended.push(LinkOutage { link, fault: None, from_ns: now_ns, until_ns });
     }
 
     pub fn forget_before(&mut self, at_ns: u64) {
         self.ended.retain(|outage| outage.until_ns >= at_ns);
+        self.times.forget_before(at_ns);
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &LinkOutage> {

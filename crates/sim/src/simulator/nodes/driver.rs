@@ -39,6 +39,7 @@ impl Simulator<'_> {
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
         self.oracle.on_start(node, start);
+        self.oracle.facts.hint_room.on_start(node, &self.nodes[node].disk);
         self.meter.on_start(node);
         self.record(|recorder, snapshot| recorder.record_start(snapshot, node, boot.number));
         let process = &mut self.nodes[node];
@@ -164,7 +165,6 @@ impl Simulator<'_> {
                 }
                 Output::Event(event) => {
                     self.observe_membership(node, event);
-                    self.calls.observe_writes(node, event);
                     // The siblings that the simulator's own gets find are no part of what clients saw.
                     if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
                         self.meter.count_event(self.agenda.now(), event);

@@ -11,6 +11,7 @@ use crate::scenario::{Counter, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::agenda::{Agenda, Event};
+use crate::simulator::judging::limits::is_too_large;
 use crate::simulator::streams::Draws;
 
 /// The time for which a node is down after its disk has failed, and accepts no more updates.
@@ -35,6 +36,7 @@ impl Simulator<'_> {
             node,
             &request.op,
         ));
+        self.oracle.facts.queues.on_work(self.agenda.now(), node, Some(&request.op), took);
         let process = &mut self.nodes[node];
         let at = if let StorageOp::Apply { .. } = request.op {
             process.disk_free_at = process.disk_free_at.max(self.agenda.now()) + took;
@@ -51,6 +53,7 @@ impl Simulator<'_> {
             return;
         }
         let StorageRequest { ticket, op } = request;
+        self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
         if matches!(op, StorageOp::Apply { .. }) && process.take_update(ticket, 0).is_none() {
             return self.finish_job(node);
         }
@@ -66,6 +69,12 @@ impl Simulator<'_> {
             },
             op => self.nodes[node].disk.execute(ticket, op, fails),
         };
+        if let StorageCompletion::Applied { result: Err(_), .. }
+        | StorageCompletion::Read { result: Err(_), .. }
+        | StorageCompletion::Saved { result: Err(_), .. } = completion
+        {
+            self.oracle.facts.on_disk_fault(node, self.agenda.now(), self.agenda.now());
+        }
         self.finish_job(node);
         self.handle(node, Input::Storage(completion));
     }
@@ -74,6 +83,7 @@ impl Simulator<'_> {
     pub fn cancel_update(&mut self, node: NodeIndex, start: u32, ticket: Ticket) {
         let process = &mut self.nodes[node];
         if process.starts == start && process.take_update(ticket, 1).is_some() {
+            self.oracle.facts.queues.on_completed(self.agenda.now(), node, ticket);
             let result = Err(StorageError::Failed);
             self.handle(node, Input::Storage(StorageCompletion::Applied { ticket, result }));
         }
@@ -114,6 +124,10 @@ impl Simulator<'_> {
                 key,
                 &change.siblings,
             );
+        } else if let Some(write) = update.write()
+            && is_too_large(&self.scenario.cluster, &self.nodes[node].disk, key, update)
+        {
+            self.oracle.facts.too_large.insert(write.request, self.agenda.now());
         }
         self.record(|recorder, snapshot| {
             recorder.record_update(snapshot, node, (key, &before), update, &result);
@@ -134,6 +148,7 @@ impl Simulator<'_> {
                 DiskWork::Sync,
                 Subject::NONE,
             ));
+            self.oracle.facts.queues.on_work(self.agenda.now(), node, None, took);
             self.agenda.schedule(took, Event::Synced { node, start });
         }
     }
@@ -206,6 +221,8 @@ impl Simulator<'_> {
                     (disk_spec.sync.sample(&mut draws), Event::Synced { node, start })
                 }
             };
+            let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
+            self.oracle.facts.queues.on_work(self.agenda.now(), node, op, took);
             self.nodes[node].device.is_busy = true;
             self.agenda.schedule(took, event);
         }

@@ -8,6 +8,7 @@ use cartwheel_core::id::NodeId;
 use cartwheel_core::version::{Dot, Siblings, Value};
 
 use super::losses::Losses;
+use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::Truth;
 
@@ -55,7 +56,7 @@ impl Claim<'_> {
 pub fn check_acknowledgement(at_ns: u64, to: NodeId, claim: Claim<'_>, holds: bool, findings: &mut Findings) {
     findings.count(Promise::DurableAck, 1);
     if !holds {
-        findings.add_missing(Promise::DurableAck, claim.key, || {
+        findings.add_missing(Promise::DurableAck, claim.key, Missing::State(claim.state), || {
             let Claim { node, key, state, since_ns } = claim;
             let dots = join(state.versions().iter().map(|version| version.dot), " ");
             let (at, sent) = (seconds(at_ns), seconds(since_ns));

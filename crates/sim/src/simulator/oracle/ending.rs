@@ -48,7 +48,9 @@ impl Oracle {
 
     /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        self.excuse_reaped_writes(snapshot, node, |_| true);
+        if self.known.losses.may_have_last_copy(node) {
+            self.excuse_reaped_writes(snapshot, node, |_| true);
+        }
     }
 
     /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy.

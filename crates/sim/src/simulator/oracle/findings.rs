@@ -8,7 +8,7 @@ use cartwheel_core::version::Policy;
 use strum::VariantArray;
 
 use super::Promise;
-use super::one_value::OneValueBuckets;
+use super::one_value::{Missing, OneValueBuckets};
 use crate::views::report::Violations;
 
 #[derive(Clone, Debug, Default)]
@@ -39,8 +39,14 @@ impl Findings {
     }
 
     /// Adds a violation that consists in a missing write, unless the bucket of `key` may have dropped the write.
-    pub fn add_missing(&mut self, promise: Promise, key: &Key, what: impl FnOnce() -> String) {
-        if self.one_value.period(key).is_some() {
+    pub fn add_missing(
+        &mut self,
+        promise: Promise,
+        key: &Key,
+        missing: Missing<'_>,
+        what: impl FnOnce() -> String,
+    ) {
+        if self.one_value.may_have_dropped(key, missing) {
             self.exempt(Exemption::OneValueBucket);
         } else {
             self.add(promise, what);

@@ -20,6 +20,7 @@ use cartwheel_core::version::Siblings;
 
 use super::durable::Claim;
 use super::losses::Losses;
+use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::workload::{Truth, WriteSet};
 
@@ -69,7 +70,7 @@ impl HandoffOracle {
         findings.count(Promise::HandoffSafe, 1);
         let holds = |home| home != removal.node && holds_record(snapshot, losses, removal, home);
         if let Some(home) = find_missing_home(&snapshot.homes_by_ring(removal.key), holds) {
-            findings.add_missing(Promise::HandoffSafe, removal.key, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, Missing::State(removal.state), || {
                 removal.describe(snapshot, &format!("the home {home} does not hold it durably"))
             });
         }
@@ -87,7 +88,7 @@ impl HandoffOracle {
     ) {
         findings.count(Promise::HandoffSafe, 1);
         if !holds_record(snapshot, losses, removal, home) {
-            findings.add_missing(Promise::HandoffSafe, removal.key, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, Missing::State(removal.state), || {
                 removal
                     .describe(snapshot, &format!("{home}, for which it had a hint, does not hold it durably"))
             });
@@ -132,7 +133,7 @@ impl HandoffOracle {
             }
         }
         if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
-            findings.add_missing(Promise::HandoffSafe, removal.key, || {
+            findings.add_missing(Promise::HandoffSafe, removal.key, Missing::Write(write), || {
                 removal.describe(snapshot, &format!("it was the last durable copy of {write}"))
             });
         }

@@ -4,15 +4,16 @@
 //! all homes are up and no hint is left, every home must therefore hold the write, or a later version.
 //!
 //! A write is exempt if its coordinator stopped, stood still or had a failing disk before the put was over, or if a fault
-//! has taken a copy of its key since. A home is exempt if a hint for it and this key was refused.
+//! has since hit a home or a node that had stored it. A home is exempt if a hint for it found no room during the put.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 use cartwheel_check::{Exemption, WriteId};
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::ring::Ring;
 
+use super::one_value::Missing;
 use super::quorum::NodeKnowledge;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
@@ -26,7 +27,10 @@ pub struct HintsSufficeOracle {
     running: VecDeque<AckedPut>,
     /// The puts that are over, each with whether its coordinator has worked all the time.
     finished: Vec<(AckedPut, bool)>,
-    refused_hints: BTreeSet<(NodeId, Key)>,
+    /// The last time at which a hint for each key and home found no room.
+    refused_hints: BTreeMap<Key, BTreeMap<NodeId, u64>>,
+    /// The last time at which each node stored a state of each key, or was a home for a put of it.
+    holders: BTreeMap<Key, BTreeMap<NodeId, u64>>,
 }
 
 #[derive(Clone, Debug)]
@@ -36,6 +40,8 @@ struct AckedPut {
     coordinator: NodeId,
     key: Key,
     write: WriteId,
+    /// The homes for which a hint found no room before the put was over.
+    unhinted: Vec<NodeId>,
 }
 
 impl HintsSufficeOracle {
@@ -58,8 +64,16 @@ impl HintsSufficeOracle {
         write: WriteId,
     ) {
         if self.put_duration_max_ns.is_some() {
+            snapshot.homes(key).iter().for_each(|home| self.on_stored(snapshot.at_ns, *home, key));
             let (acknowledged_ns, key) = (snapshot.at_ns, key.clone());
-            self.running.push_back(AckedPut { received_ns, acknowledged_ns, coordinator, key, write });
+            self.running.push_back(AckedPut {
+                received_ns,
+                acknowledged_ns,
+                coordinator,
+                key,
+                write,
+                unhinted: Vec::new(),
+            });
         }
     }
 
@@ -69,8 +83,14 @@ impl HintsSufficeOracle {
         self.finished.retain(|(put, _)| keep(&put.write));
     }
 
-    pub fn on_hint_refused(&mut self, home: NodeId, key: &Key) {
-        self.refused_hints.insert((home, key.clone()));
+    pub fn on_hint_refused(&mut self, at_ns: u64, home: NodeId, key: &Key) {
+        self.refused_hints.entry(key.clone()).or_default().insert(home, at_ns);
+    }
+
+    pub fn on_stored(&mut self, at_ns: u64, node: NodeId, key: &Key) {
+        if self.put_duration_max_ns.is_some() {
+            self.holders.entry(key.clone()).or_default().insert(node, at_ns);
+        }
     }
 
     pub fn finish_old_puts(&mut self, snapshot: &ClusterSnapshot<'_>) {
@@ -81,10 +101,11 @@ impl HintsSufficeOracle {
 
     /// Finishes the puts from before `until_ns`. Homes must hold a write if its coordinator has worked all the time.
     fn finish_puts(&mut self, snapshot: &ClusterSnapshot<'_>, until_ns: u64) {
-        while let Some(put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
+        while let Some(mut put) = self.running.pop_front_if(|put| put.acknowledged_ns < until_ns) {
             let coordinator = &snapshot.processes[NodeIndex::from_id(put.coordinator).position()];
             let has_worked =
                 coordinator.well_since(snapshot.at_ns).is_some_and(|since| since <= put.received_ns);
+            put.unhinted = nodes_since(self.refused_hints.get(&put.key), put.received_ns).collect();
             self.finished.push((put, has_worked));
         }
     }
@@ -99,21 +120,23 @@ impl HintsSufficeOracle {
     ) {
         self.finish_puts(snapshot, u64::MAX);
         findings.count(Promise::HintsSuffice, self.finished.len());
-        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write }, has_worked) in &self.finished
+        for (AckedPut { received_ns, acknowledged_ns, coordinator, key, write, unhinted }, has_worked) in
+            &self.finished
         {
             let list = ring.preference_list(key.token(), snapshot.replicas(*coordinator, key));
             let lacks = |home: &&NodeId| {
                 let shown = reaped_tombstones.shown_by(snapshot.truth, key, snapshot.disk(**home).read(key));
                 !snapshot.truth.is_among(*write, &shown)
             };
-            let was_refused = |home: &&NodeId| self.refused_hints.contains(&(**home, key.clone()));
+            let was_refused = |home: &&NodeId| unhinted.contains(home);
             let Some(home) = list.homes().iter().filter(lacks).min_by_key(was_refused) else { continue };
+            let mut holders = nodes_since(self.holders.get(key), *received_ns);
             if was_refused(&home) {
                 findings.exempt(Exemption::HintRefused);
-            } else if !has_worked || losses.is_any_lost_since(*received_ns, snapshot.processes.len(), key) {
+            } else if !has_worked || holders.any(|node| losses.is_hit_since(*received_ns, node, key)) {
                 findings.exempt(Exemption::CopyLost);
             } else {
-                findings.add_missing(Promise::HintsSuffice, key, || {
+                findings.add_missing(Promise::HintsSuffice, key, Missing::Write(*write), || {
                     let (at, since) = (seconds(snapshot.at_ns), seconds(*acknowledged_ns));
                     format!(
                         "at {at} no hint is left, and {home} lacks {write} of {key}, which {coordinator} had acknowledged \
@@ -123,4 +146,8 @@ impl HintsSufficeOracle {
             }
         }
     }
+}
+
+fn nodes_since(times: Option<&BTreeMap<NodeId, u64>>, since_ns: u64) -> impl Iterator<Item = NodeId> {
+    times.into_iter().flatten().filter(move |(_, at_ns)| **at_ns >= since_ns).map(|(node, _)| *node)
 }

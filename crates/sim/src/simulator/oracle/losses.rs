@@ -39,10 +39,15 @@ impl Losses {
         *self.destroyed.entry(node).or_insert(at_ns) == at_ns
     }
 
-    /// Returns whether a fault at `since_ns` or later may have taken a copy of `key` from any of the first `nodes` nodes.
-    pub fn is_any_lost_since(&self, since_ns: u64, nodes: usize, key: &Key) -> bool {
-        self.destroyed.values().any(|at_ns| *at_ns >= since_ns)
-            || (1..=nodes as u64).any(|node| self.is_lost_since(since_ns, NodeId(node), key))
+    /// Returns whether a fault at `since_ns` or later has destroyed `node`, or its copy of `key`.
+    pub fn is_hit_since(&self, since_ns: u64, node: NodeId, key: &Key) -> bool {
+        self.destroyed.get(&node) >= Some(&since_ns) || self.is_lost_since(since_ns, node, key)
+    }
+
+    /// Returns whether `node` may hold the last copy of a write: another node has lost data, or its own store is damaged
+    /// and so has the latest writes.
+    pub fn may_have_last_copy(&self, node: NodeId) -> bool {
+        !self.damaged.is_empty() || self.disks.keys().chain(self.destroyed.keys()).any(|other| *other != node)
     }
 
     /// `node` dropped its copy of `key` after a handoff, a hint delivery or the reaping of a tombstone.

@@ -1,14 +1,9 @@
-//! Records when nodes were down, paused or starting, and when their disks failed or were slow.
+//! Records when nodes were down, paused or starting.
 
 use cartwheel_check::{Outage, Part};
-use cartwheel_core::Input;
-use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest, Ticket};
 
 use super::ClusterSnapshot;
 use crate::node_index::NodeIndex;
-
-/// A disk that needs longer than this to make an update durable has a fault, even if the scenario lists none.
-const SLOW_DISK_NS: u64 = 150_000_000;
 
 /// Nodes are counted from 0 here.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +17,6 @@ struct NodeState {
     down_since_ns: Option<u64>,
     /// The node runs, but does not serve yet.
     starting_since_ns: Option<u64>,
-    /// One update at a time serves as a probe of the disk.
-    probe: Option<(Ticket, u64)>,
 }
 
 impl NodeOutages {
@@ -45,7 +38,6 @@ impl NodeOutages {
         let before = std::mem::replace(&mut self.nodes[node.position()], state);
         self.add(node, before.down_since_ns, at_ns, true);
         self.add(node, before.starting_since_ns, at_ns, false);
-        self.add(node, before.probe.map(|(_, ns)| ns).filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
     }
 
     pub fn on_stop(&mut self, at_ns: u64, node: NodeIndex) {
@@ -56,14 +48,8 @@ impl NodeOutages {
         self.add(node, Some(at_ns), until_ns, true);
     }
 
-    pub fn on_storage_request(&mut self, at_ns: u64, node: NodeIndex, request: &StorageRequest) {
-        if let StorageOp::Apply { .. } = request.op {
-            self.nodes[node.position()].probe.get_or_insert((request.ticket, at_ns));
-        }
-    }
-
     /// A node gets its first input when it starts.
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
+    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let (at_ns, state) = (snapshot.at_ns, &self.nodes[node.position()]);
         let serves = || snapshot.processes[node.position()].status().is_some_and(|status| status.serves());
         if state.down_since_ns.is_some() {
@@ -71,19 +57,6 @@ impl NodeOutages {
         } else if state.starting_since_ns.is_some() && serves() {
             self.replace(at_ns, node, NodeState::default());
         }
-        let Input::Storage(completion) = input else { return };
-        if let StorageCompletion::Applied { result: Err(_), .. }
-        | StorageCompletion::Read { result: Err(_), .. } = completion
-        {
-            self.add(node, Some(at_ns), at_ns, false);
-        }
-        let is_over = |(probe, _): &mut (Ticket, u64)| match completion {
-            StorageCompletion::Synced { through } => through >= probe,
-            StorageCompletion::Applied { ticket, result } => ticket == probe && !matches!(result, Ok(Ok(_))),
-            _ => false,
-        };
-        let since_ns = self.nodes[node.position()].probe.take_if(is_over).map(|(_, ns)| ns);
-        self.add(node, since_ns.filter(|ns| at_ns - ns > SLOW_DISK_NS), at_ns, false);
     }
 
     /// Returns all outages, as if those that last had ended at `at_ns`.

@@ -2,14 +2,18 @@
 //!
 //! Only an operator's request makes a bucket one of these. A node that drops versions without such a request is to blame.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 
+use cartwheel_check::WriteId;
 use cartwheel_core::bucket::{Bucket, Props};
-use cartwheel_core::version::Policy;
-use cartwheel_core::{AdminOp, Key};
+use cartwheel_core::id::NodeId;
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, Policy, Siblings};
+use cartwheel_core::{AdminOp, Key, Status};
 
 use super::ClusterSnapshot;
+use crate::simulator::lookup::Lookup;
 
 #[derive(Clone, Debug, Default)]
 pub struct OneValueBuckets {
@@ -18,6 +22,28 @@ pub struct OneValueBuckets {
     periods: BTreeMap<Vec<u8>, RangeInclusive<u64>>,
     /// The time since which a bucket type, or any bucket of it, may keep one value. Only applications use such buckets.
     types: BTreeMap<Vec<u8>, u64>,
+    keys: Lookup<Key, Rivalry>,
+}
+
+/// The versions of a key that no other one may have displaced.
+#[derive(Clone, Debug, Default)]
+struct Rivalry {
+    latest: Option<WallTime>,
+    last_write: Option<WriteId>,
+    /// These are the last version if it also has the latest time, and all that were written after the bucket's period.
+    safe: VecDeque<(Option<WriteId>, Dot)>,
+}
+
+/// The oracles look at recent versions, so a long run need not remember more.
+const SAFE_VERSIONS_MAX: usize = 64;
+
+/// The thing that an oracle has not found.
+#[derive(Clone, Copy, Debug)]
+pub enum Missing<'a> {
+    Write(WriteId),
+    /// At least one of these versions is missing.
+    State(&'a Siblings),
+    Dot(Dot),
 }
 
 impl OneValueBuckets {
@@ -32,6 +58,7 @@ impl OneValueBuckets {
     pub fn on_request(&mut self, at_ns: u64, op: &AdminOp) {
         let keeps_one =
             |props: &Props| props.last_write_wins == Some(true) || props.allow_mult == Some(false);
+        self.keys.change_each(|rivalry| rivalry.safe.clear());
         match op {
             AdminOp::SetProps { bucket, props }
                 if keeps_one(props) && bucket.bucket_type == Key::DEFAULT_TYPE =>
@@ -61,9 +88,51 @@ impl OneValueBuckets {
                     status.effective_props_of_key(&key).policy != Policy::KeepSiblings
                 })
             });
+            if keeps_one && !is_open {
+                self.keys.change_each(|rivalry| rivalry.safe.clear());
+            }
             let end_ns = if keeps_one { u64::MAX } else { snapshot.at_ns.min(*period.end()) };
             *period = *period.start()..=end_ns;
         }
+    }
+
+    /// A coordinator has made a version of `key`.
+    pub fn on_version(&mut self, key: &Key, (write, dot): (Option<WriteId>, Dot), written_at: WallTime) {
+        let is_over = self.is_over(key);
+        let rivalry = self.keys.get_or_insert_with(key.clone(), Rivalry::default);
+        let kept = if is_over { SAFE_VERSIONS_MAX } else { 0 };
+        rivalry.safe.drain(..rivalry.safe.len().saturating_sub(kept));
+        // An earlier attempt of a repeated write may have been displaced.
+        if write > rivalry.last_write && (is_over || Some(written_at) > rivalry.latest) {
+            rivalry.safe.push_back((write, dot));
+        }
+        (rivalry.latest, rivalry.last_write) =
+            (rivalry.latest.max(Some(written_at)), rivalry.last_write.max(write));
+    }
+
+    /// A late message or an old disk can bring the setting back to `node` for a moment, between two inspections.
+    pub fn on_use(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) {
+        let keeps_one =
+            |status: Status<'_>| status.effective_props_of_key(key).policy != Policy::KeepSiblings;
+        if self.is_over(key) && snapshot.status(node).is_some_and(keeps_one) {
+            self.inspect(snapshot);
+        }
+    }
+
+    fn is_over(&self, key: &Key) -> bool {
+        self.period(key).is_some_and(|period| *period.end() < u64::MAX)
+    }
+
+    /// Checks whether the bucket may have dropped what is `missing` for a rival version.
+    pub fn may_have_dropped(&self, key: &Key, missing: Missing<'_>) -> bool {
+        let safe = || self.keys.get(key).into_iter().flat_map(|rivalry| &rivalry.safe);
+        let is_safe = |dot| safe().any(|(_, safe)| *safe == dot);
+        self.period(key).is_some()
+            && !match missing {
+                Missing::Write(write) => safe().any(|(safe, _)| *safe == Some(write)),
+                Missing::State(state) => state.versions().iter().all(|version| is_safe(version.dot)),
+                Missing::Dot(dot) => is_safe(dot),
+            }
     }
 
     /// Returns `None` if the bucket of `key` has always kept its siblings.

@@ -11,7 +11,8 @@
 //!
 //! Two kinds of writes are exempt. The first are those that were acknowledged before a fault took a copy of their key.
 //! The others are those that were acknowledged while rival rings were in use, or before: after the commits of two operators
-//! have collided, or an old copy of a disk has brought an old ring back. That ends when all nodes rest on one ring.
+//! have collided, or an old copy of a disk has brought an old ring back. That ends when all nodes rest on one ring. Both
+//! are exempt only until all homes hold them again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use cartwheel_core::id::{CallId, NodeId, RequestId};
 use cartwheel_core::ring::{Partition, Ring, RingVersion};
 use cartwheel_core::{Answer, Key};
 
+use super::one_value::Missing;
 use super::reaped_tombstones::ReapedTombstones;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::simulator::lookup::Lookup;
@@ -99,6 +101,7 @@ impl OverlapOracle {
     }
 
     pub fn on_get(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, call: CallId, key: &Key) {
+        self.end_exemptions(snapshot, key);
         let (Some(ring), Some(acked)) = (snapshot.ring(node), self.acked.get(key)) else { return };
         let get =
             PendingGet { at_ns: snapshot.at_ns, key: key.clone(), ring: ring.clone(), acked: acked.clone() };
@@ -133,7 +136,7 @@ impl OverlapOracle {
             };
             write = other;
         }
-        findings.add_missing(Promise::Overlap, &get.key, || {
+        findings.add_missing(Promise::Overlap, &get.key, Missing::Write(write), || {
             let (began, at, by) = (seconds(get.at_ns), seconds(snapshot.at_ns), join(&answer.by, "+"));
             format!(
                 "a read of {} that began at {began} was answered by {node} at {at} in the name of {by}, a quorum of the \
@@ -160,13 +163,26 @@ impl OverlapOracle {
         });
     }
 
-    pub fn on_rings_collided(&mut self) {
-        self.is_contested = true;
+    /// A restored disk with the ring `saved` disturbs nothing if that is the latest one, and at rest.
+    pub fn on_disk_restored(&mut self, saved: Option<&Ring>) {
+        let is_latest = |latest: &RingVersion| {
+            saved.is_some_and(|ring| ring.version() == *latest && ring.phase().is_none())
+        };
+        self.is_contested |= !self.rings.keys().next_back().is_none_or(is_latest);
     }
 
-    /// The restored disk has an old ring on it, if the ring has ever changed.
-    pub fn on_disk_restored(&mut self) {
-        self.is_contested |= !self.rings.is_empty();
+    /// Ends the exemptions of the writes of `key` that all its homes hold again. A running get may have missed them before.
+    fn end_exemptions(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key) {
+        let Some(acked) = self.acked.get_mut(key).filter(|acked| !acked.exempt.is_empty()) else { return };
+        let holds = |home: &NodeId, writes: &WriteSet| {
+            snapshot.status(*home).is_some_and(|status| status.serves() && status.membership_idle())
+                && writes.is_within(&snapshot.truth.known_in(snapshot.disk(*home).durable(key)))
+        };
+        if !self.gets.any(|get| get.key == *key) {
+            Arc::make_mut(acked)
+                .exempt
+                .retain(|_, writes| !snapshot.homes(key).iter().all(|home| holds(home, writes)));
+        }
     }
 
     /// Ends a contest of rings when all nodes rest on the same one.

@@ -13,6 +13,7 @@ use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, ReadOptions};
 
 use super::durable::{Claim, covers, has_seen};
 use super::losses::Losses;
+use super::one_value::Missing;
 use super::reaped_tombstones::ReapedTombstones;
 use super::replica_requests::ReplicaRequests;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
@@ -202,7 +203,8 @@ impl QuorumOracle {
             })
         });
         if let Some(problem) = problem {
-            findings.add_missing(Promise::QuorumTruth, &key, || sentence(problem));
+            let missing = if has_seen(state, dot) { Missing::State(state) } else { Missing::Dot(dot) };
+            findings.add_missing(Promise::QuorumTruth, &key, missing, || sentence(problem));
         }
         Some(PendingPut { at_ns, request, key, needs })
     }

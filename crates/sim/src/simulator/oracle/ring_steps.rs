@@ -14,6 +14,7 @@ use cartwheel_core::version::Siblings;
 
 use super::durable::{Claim, covers};
 use super::losses::Losses;
+use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
 use crate::node_index::NodeIndex;
 
@@ -98,7 +99,7 @@ impl RingChange {
             };
             let (new_homes, _) = self.ring.transfer(self.ring.partition(key.token()), snapshot.n);
             if let Some(new) = new_homes.into_iter().find(lacks) {
-                findings.add_missing(Promise::NewHomesWhole, key, || {
+                findings.add_missing(Promise::NewHomesWhole, key, Missing::State(state), || {
                     let (writes, at) = (join(snapshot.truth.of_siblings(state), "+"), seconds(snapshot.at_ns));
                     format!("{node} switched to the new homes at {at}, but {new} lacks {writes} of {key}, which the old home {old} had")
                 });

@@ -10,6 +10,7 @@ use super::handoff::{HandoffOracle, Removal};
 use super::{ClusterSnapshot, Oracle, may_return};
 use super::{Promise, seconds};
 use crate::node_index::NodeIndex;
+use crate::simulator::judging::facts::KeyFact;
 use crate::simulator::workload::Truth;
 
 impl Oracle {
@@ -24,9 +25,9 @@ impl Oracle {
         change: &Change,
     ) {
         match update {
-            Update::Coordinate { write, past_entries_max, .. } => {
+            Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);
-                let entries_max = *past_entries_max as usize;
+                let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
                 self.siblings.on_coordinated(
                     &self.contexts,
                     key,
@@ -71,6 +72,7 @@ impl Oracle {
                 &change.siblings,
             ),
         }
+        self.note_stored(snapshot.at_ns, node, key, before, change);
         if self.findings.one_value.period(key).is_some() {
             let incoming_writes =
                 incoming_writes(snapshot.truth, update).into_iter().chain(snapshot.truth.of_siblings(before));
@@ -102,6 +104,14 @@ impl Oracle {
                 )
             });
         }
+    }
+
+    fn note_stored(&mut self, at_ns: u64, node: NodeIndex, key: &Key, before: &Siblings, change: &Change) {
+        if before.is_empty() {
+            self.facts.note(at_ns, key, KeyFact::NewCopy(node));
+        }
+        self.facts.hint_room.on_update(node, change);
+        self.hints_suffice.on_stored(at_ns, node.id(), key);
     }
 
     fn on_drop(&mut self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>) {
@@ -181,6 +191,11 @@ impl Oracle {
             }
             (WriteContent::Changed(_), None) => return,
         };
+        self.findings.one_value.on_version(
+            key,
+            (id, dot),
+            version.map_or(raw.written_at, |it| it.written_at),
+        );
         if let Some(id) = id {
             self.requests.insert(id, request);
         }

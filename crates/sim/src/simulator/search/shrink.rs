@@ -47,9 +47,10 @@ impl ScenarioFile {
         explicit.expect.happened.clear();
         explicit.expect.availability_min = Probability::default();
         let symptom = Symptom::of(&report)?;
+        let judge = symptom.judge(&report);
         let mut trial = |candidate: &Scenario, seed| {
             let report = self.with_base(candidate.clone()).run(seed);
-            (symptom.is_in(&report), report)
+            (symptom.is_in(&report) && symptom.judge(&report) == judge, report)
         };
         let (fails, explicit_report) = trial(&explicit, seed);
         if !fails {

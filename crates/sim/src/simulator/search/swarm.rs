@@ -1,7 +1,7 @@
 //! Draws the general swarm: each seed has its own cluster, network, workload and faults, so that rare combinations are
 //! tested too. This is *swarm testing*: random subsets of the faults find more bugs than all faults at once.
 //!
-//! Each module draws one subject. A new draw takes the stream of a [`Component`] of its own, as expiry does, so that it
+//! Each module draws one subject. A new draw takes a stream of its own (`Streams::of_swarm_subject`), so that it
 //! changes the numbers of no other draw, wherever it stands.
 
 mod buckets;
@@ -16,6 +16,7 @@ mod old_copies;
 mod places;
 mod plans;
 mod resurrections;
+mod service;
 mod shapes;
 mod shared_stream;
 mod workload;
@@ -54,6 +55,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     let mut scenario =
         ScenarioFile::from(shared_stream::draw(&mut streams.stream(Component::Swarm), data_type));
     expiry::draw(&mut streams.stream(Component::Expiry), &mut scenario);
+    service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
+    service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     scenario
 }
 

@@ -13,6 +13,19 @@ impl Latency {
         self.sample(stream).saturating_add(more.map_or(0, |more| more.sample(stream)))
     }
 
+    /// Returns the part of each duration that is not left to chance, or the median if the distribution names that.
+    pub(crate) fn usual_ns(&self) -> u64 {
+        match self {
+            Self::Fixed { value: usual }
+            | Self::LogNormal { median: usual, .. }
+            | Self::Uniform { min: usual, .. }
+            | Self::Exponential { min: usual, .. }
+            | Self::Pareto { min: usual, .. } => usual.ns(),
+            Self::Mixture { of } => of.iter().map(|share| share.latency.usual_ns()).min().unwrap_or(0),
+            Self::Histogram { .. } => 0,
+        }
+    }
+
     /// The result is in nanoseconds.
     pub fn sample<R: Rng>(&self, stream: &mut Stream<R>) -> u64 {
         match self {

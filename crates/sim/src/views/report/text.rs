@@ -206,7 +206,7 @@ impl Report {
     }
 
     fn findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (guarantee, ruling) in self.judgement.broken() {
+        for (guarantee, ruling) in self.judgement.convictions() {
             for example in ruling.examples().iter().take(3) {
                 writeln!(f, "{:13} {example}", guarantee.to_string())?;
             }
@@ -241,7 +241,7 @@ impl Report {
             }
             keys => format!("{keys} keys differ between replicas"),
         });
-        let guarantees: Vec<String> = self.judgement.broken().map(|(it, _)| it.to_string()).collect();
+        let guarantees: Vec<String> = self.judgement.convictions().map(|(it, _)| it.to_string()).collect();
         if !guarantees.is_empty() {
             parts.push(format!("broken guarantees: {}", guarantees.join(" ")));
         }

@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cartwheel_check::Guarantee;
+use cartwheel_check::{Guarantee, Judge, Ruling};
 
 use crate::scenario::Promise;
 use crate::views::report::{Report, describe_copies};
@@ -12,7 +12,8 @@ pub enum Symptom {
     /// Only acknowledged writes count (`NoLostAck`).
     LostWrite,
     Broken(Promise),
-    /// A judge has found a violation. An oracle that has found one too is closer to the cause.
+    /// A judge has found a violation. An oracle that has found one too is closer to the cause. `Writable` stands for all
+    /// judges of availability, and [`Symptom::judge`] tells them apart.
     Guarantee(Guarantee),
     /// At the end of the run, the replicas of more keys differ than the scenario allows.
     Diverged,
@@ -45,7 +46,24 @@ impl Symptom {
 
     /// Returns the names of the oracles that report a problem in `report`.
     pub fn seen_by(report: &Report) -> BTreeSet<String> {
-        Self::all().into_iter().filter(|symptom| symptom.is_in(report)).map(Self::oracle).collect()
+        let oracles =
+            Self::all().into_iter().filter(|it| it.is_in(report) && !matches!(it, Self::Guarantee(_)));
+        oracles
+            .map(Self::oracle)
+            .chain(report.judgement.convictions().map(|(judge, _)| judge.to_string()))
+            .collect()
+    }
+
+    /// Returns the first judge that has found this symptom in `report`.
+    pub fn judge(self, report: &Report) -> Option<Judge> {
+        self.conviction(report).map(|(judge, _)| judge)
+    }
+
+    fn conviction(self, report: &Report) -> Option<(Judge, &Ruling)> {
+        report.judgement.convictions().find(|(judge, _)| match judge {
+            Judge::Guarantee(guarantee) => self == Self::Guarantee(*guarantee),
+            _ => self == Self::Guarantee(Guarantee::Writable),
+        })
     }
 
     /// Returns the most serious symptom of `report`. An event that did not happen as expected is not a symptom.
@@ -58,7 +76,7 @@ impl Symptom {
         match self {
             Self::LostWrite => report.lost_writes > 0 && is_unexpected(report, "acknowledged writes lost"),
             Self::Broken(promise) => report.promises.get(&promise).is_some_and(|broken| broken.count > 0),
-            Self::Guarantee(guarantee) => report.judgement.broken().any(|(broken, _)| broken == guarantee),
+            Self::Guarantee(_) => self.judge(report).is_some(),
             Self::Diverged => is_unexpected(report, "keys diverged"),
             Self::HintsLeft => report.hints_left > 0,
             Self::Unfinished => !report.unfinished.is_empty(),
@@ -68,7 +86,10 @@ impl Symptom {
     /// Explains what went wrong in `report`, for readers who do not know the code, with the oracle and an example.
     pub fn cause(self, report: &Report) -> String {
         let example = self.examples(report).first().map(|example| format!(": {example}")).unwrap_or_default();
-        format!("{} ({}){example}", self.problem(), self.oracle())
+        match self.judge(report) {
+            Some(judge) => format!("{} ({judge}){example}", judge.problem()),
+            None => format!("{} ({}){example}", self.problem(), self.oracle()),
+        }
     }
 
     pub(crate) fn examples(self, report: &Report) -> Vec<String> {
@@ -77,12 +98,9 @@ impl Symptom {
             Self::Broken(promise) => {
                 report.promises.get(&promise).map(|broken| broken.examples.clone()).unwrap_or_default()
             }
-            Self::Guarantee(guarantee) => report
-                .judgement
-                .guarantees
-                .get(&guarantee)
-                .map(|it| it.examples().to_vec())
-                .unwrap_or_default(),
+            Self::Guarantee(_) => {
+                self.conviction(report).map(|(_, it)| it.examples().to_vec()).unwrap_or_default()
+            }
             Self::Diverged => {
                 report.diverged.iter().map(|key| format!("{}: {}", key.key, describe_copies(key))).collect()
             }
@@ -116,5 +134,22 @@ impl fmt::Display for Symptom {
             Self::HintsLeft => f.write_str("Converge: hints are left"),
             Self::Unfinished => f.write_str("Converge: something is still under way"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cartwheel_check::Service;
+
+    use super::*;
+
+    #[test]
+    fn a_judge_of_the_service_is_named_as_itself() {
+        let mut report = Report::default();
+        let ruling = Ruling::Broken { cases: 1, violations: 1, examples: vec!["at n1".into()] };
+        report.judgement.service.insert(Service::Readable, ruling);
+        let cause = Symptom::of(&report).unwrap().cause(&report);
+        assert_eq!(cause, "A get failed although enough nodes could be reached (Readable): at n1");
+        assert_eq!(Symptom::seen_by(&report), ["Readable".to_owned()].into());
     }
 }

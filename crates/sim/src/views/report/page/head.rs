@@ -1,6 +1,6 @@
 //! Collects the texts of a page: the verdict, and all that limits it.
 
-use cartwheel_check::{DivergedKey, Guarantee, Ruling};
+use cartwheel_check::{DivergedKey, Judge, Ruling};
 use serde::Serialize;
 
 use crate::scenario::Scenario;
@@ -45,7 +45,7 @@ impl PageHead {
             ),
             verdict: report.verdict.clone(),
             summary: report.summary(),
-            guarantees: report.judgement.guarantees.iter().map(guarantee).collect(),
+            guarantees: report.judgement.rulings().map(guarantee).collect(),
             notes: notes(report),
             findings: findings(report),
             kept: report.kept_promises(),
@@ -55,7 +55,7 @@ impl PageHead {
     }
 }
 
-fn guarantee((guarantee, ruling): (&Guarantee, &Ruling)) -> (String, String, String) {
+fn guarantee((guarantee, ruling): (Judge, &Ruling)) -> (String, String, String) {
     let colour = match ruling {
         Ruling::Held { .. } => "green",
         Ruling::Broken { .. } => "red",
@@ -80,8 +80,10 @@ fn notes(report: &Report) -> Vec<(String, Vec<String>)> {
 }
 
 fn findings(report: &Report) -> Vec<(String, Vec<String>)> {
-    let broken =
-        report.judgement.broken().map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
+    let broken = report
+        .judgement
+        .convictions()
+        .map(|(it, ruling)| (it.problem().to_owned(), ruling.examples().to_vec()));
     let mut found: Vec<(String, Vec<String>)> = broken.collect();
     found.push((format!("Acknowledged writes lost: {}", report.lost_writes), report.lost.clone()));
     for (promise, broken) in report.promises.iter().filter(|(_, broken)| broken.count > 0) {

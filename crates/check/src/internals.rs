@@ -1,0 +1,104 @@
+//! Defines what a simulator can tell the judges beyond the view of the clients. These are facts about links and disks, and
+//! never the reasons that a node gives for an error.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use crate::observations::{Attempt, Outage};
+
+/// With these facts, an exemption needs a proof. Without them, it rests on the [`Delays`](crate::Delays) alone.
+///
+/// [`Failure::offered_to`](crate::Failure::offered_to) must then name exactly the nodes that were told to go ahead.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Internals {
+    /// The times at which a fault made the disk of a node stall or fail. The node itself went on.
+    pub disk_faults: Vec<Outage>,
+    /// The times at which requests waited long for the disk of a node, for whatever reason.
+    pub long_queues: Vec<Outage>,
+    /// The times at which long queues had a cause: more load than a disk can carry, or a fault and the work that it left.
+    pub strains: Vec<RangeInclusive<u64>>,
+    /// The times at which the first node of a link suspected the second one. The arrival of a message ends each.
+    pub suspicions: Vec<Outage>,
+    /// The times that messages took, except those that count as an outage.
+    pub message_times: Peaks,
+    /// The times that operations of disks took, without long queues.
+    pub disk_times: Peaks,
+}
+
+/// The longest durations of a run, in steps of about 17 ms.
+#[derive(Clone, Debug, Default)]
+pub struct Peaks(BTreeMap<u64, u64>);
+
+impl Peaks {
+    const STEP_NS: u64 = 1 << 24;
+
+    /// The duration counts for the whole time that it lasts.
+    pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
+        for step in began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS {
+            let peak = match self.0.last_entry() {
+                Some(last) if *last.key() == step => last.into_mut(),
+                _ => self.0.entry(step).or_default(),
+            };
+            *peak = takes_ns.max(*peak);
+        }
+    }
+
+    /// Keeps the memory of a long run from growing.
+    pub fn forget_before(&mut self, at_ns: u64) {
+        self.0 = self.0.split_off(&(at_ns / Self::STEP_NS));
+    }
+
+    pub(crate) fn during(&self, attempt: &Attempt) -> u64 {
+        let steps = self.0.range(attempt.began_ns / Self::STEP_NS..);
+        let steps = steps.take_while(|(step, _)| **step <= attempt.ended_ns / Self::STEP_NS);
+        steps.map(|(_, peak)| *peak).max().unwrap_or(0)
+    }
+}
+
+/// The input of [`judge_service`](crate::judge_service).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ServiceLog {
+    /// The number of attempts to get a key that succeeded.
+    pub gets_succeeded: u64,
+    /// The attempts to get a key that ended with an error of their node.
+    pub failed_gets: Vec<FailedGet>,
+    /// The load before the first fault, and after the last one. `None`: the cluster or its settings are no longer the same.
+    pub loads: Option<[Load; 2]>,
+}
+
+/// An attempt to get a key that failed. In its [`Failure`](crate::Failure), `w` is R, and `pw` is the number of homes among them.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FailedGet {
+    /// The name that reports use.
+    pub key: String,
+    /// The attempt must have a failure.
+    pub attempt: Attempt,
+    /// The nodes whose reply proves something: whole homes, and nodes with a copy. The get needs at least one.
+    pub witnesses: Vec<u32>,
+    /// The further nodes whose reply may fill the quorum.
+    pub fillers: Vec<u32>,
+}
+
+impl FailedGet {
+    /// Returns a get for which the reply of no node counts yet.
+    pub fn new(key: impl Into<String>, attempt: Attempt) -> Self {
+        Self { key: key.into(), attempt, witnesses: Vec::new(), fillers: Vec::new() }
+    }
+}
+
+/// The attempts of all clients in a period without faults.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Load {
+    /// The start of the period.
+    pub from_ns: u64,
+    /// The end of the period.
+    pub until_ns: u64,
+    /// This includes those that failed.
+    pub attempts: u64,
+    /// The number of attempts that failed.
+    pub failed: u64,
+}

@@ -1,0 +1,259 @@
+//! Decides whether a failed attempt had enough nodes to succeed, and whether the facts of the run excuse it.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use super::timetable::Timetable;
+use crate::history::Outcome;
+use crate::internals::{FailedGet, Internals};
+use crate::judgement::Exemption;
+use crate::observations::{Attempt, Delays, Failure, Observations, Outage, Part, Write};
+use crate::verdict::seconds;
+
+/// A write needs two round trips to its coordinator, one to the replicas, one more after a new fence, and one for a get if it
+/// changes a data type.
+const WRITE_ROUND_TRIPS: u64 = 5;
+
+/// A get needs one round trip for the digests and one for the state. A hedged get may ask its homes in two turns.
+const GET_ROUND_TRIPS: u64 = 3;
+
+pub(super) struct Timetables<'a> {
+    /// This has the faults of processes and links, but not those that concern only a disk.
+    any: Timetable,
+    total: Timetable,
+    disk_faults: Timetable,
+    long_queues: Timetable,
+    suspicions: Timetable,
+    delays: Delays,
+    internals: Option<&'a Internals>,
+}
+
+impl<'a> Timetables<'a> {
+    pub fn of(Observations { outages, delays, internals, .. }: &'a Observations) -> Self {
+        let of_internals = |list: fn(&Internals) -> &[Outage]| Timetable::of(internals.iter().flat_map(list));
+        Self {
+            any: Timetable::of(outages.iter()),
+            total: Timetable::of(outages.iter().filter(|outage| outage.is_total)),
+            disk_faults: of_internals(|it| &it.disk_faults),
+            long_queues: of_internals(|it| &it.long_queues),
+            suspicions: of_internals(|it| &it.suspicions),
+            delays: *delays,
+            internals: internals.as_ref(),
+        }
+    }
+}
+
+/// A failed attempt that had enough nodes. A method with `since_ns` looks at the time from then to the end of the attempt.
+pub(super) struct Case<'a> {
+    run: &'a Timetables<'a>,
+    attempt: &'a Attempt,
+    failure: &'a Failure,
+    /// A repetition may join the work of the first attempt, which began at this time.
+    first_ns: u64,
+    get: Option<&'a FailedGet>,
+}
+
+/// Returns the parts that `from` needs to talk with `to`.
+fn path(from: u32, to: u32) -> [Part; 4] {
+    [Part::Node(to), Part::Link(from, to), Part::Link(to, from), Part::Network]
+}
+
+impl<'a> Case<'a> {
+    pub fn of_write(run: &'a Timetables<'a>, write: &Write, attempt: &'a Attempt) -> Option<Self> {
+        let case =
+            Self { run, attempt, failure: attempt.failure.as_ref()?, first_ns: write.began_ns(), get: None };
+        case.has_enough_nodes().then_some(case)
+    }
+
+    pub fn of_get(run: &'a Timetables<'a>, get: &'a FailedGet) -> Option<Self> {
+        let attempt = &get.attempt;
+        let case = Self {
+            run,
+            attempt,
+            failure: attempt.failure.as_ref()?,
+            first_ns: attempt.began_ns,
+            get: Some(get),
+        };
+        (case.has_enough_nodes() && case.talks(attempt.node, attempt.node, attempt.began_ns)).then_some(case)
+    }
+
+    pub fn excuse(&self) -> Option<Exemption> {
+        let coordinators = self.coordinators();
+        let any = |is_so: fn(&Self, u32) -> bool| coordinators.iter().any(|node| is_so(self, *node));
+        if self.failure.limit.is_some() {
+            self.failure.limit
+        } else if any(Self::has_failed) {
+            Some(Exemption::CoordinatorFailed)
+        } else if any(Self::lacks_room) || any(Self::is_overloaded) {
+            Some(Exemption::Overloaded)
+        } else if any(Self::lacks_time) {
+            Some(Exemption::ShortTimeout)
+        } else {
+            any(Self::lacks_news).then_some(Exemption::DetectionTime)
+        }
+    }
+
+    pub fn explain(&self) -> String {
+        let (Attempt { node, began_ns, ended_ns, .. }, Failure { error, w, members, .. }) =
+            (self.attempt, self.failure);
+        let reached = members.iter().filter(|to| self.reaches(*node, **to));
+        let reached: Vec<String> = reached.map(|node| format!("n{node}")).collect();
+        let (began, ended, reached) = (seconds(*began_ns), seconds(*ended_ns), reached.join("+"));
+        let quorum = if self.get.is_some() { 'R' } else { 'W' };
+        format!(
+            "the attempt at n{node} from {began} to {ended} failed ({error}), although {quorum} is {w} and {reached} could be reached"
+        )
+    }
+
+    fn has_enough_nodes(&self) -> bool {
+        let asked = self.attempt.node;
+        self.failure.members.contains(&asked) && self.has_quorum(|to| self.reaches(asked, to))
+    }
+
+    fn has_quorum(&self, is_usable: impl Fn(u32) -> bool) -> bool {
+        let Failure { w, pw, members, homes, .. } = self.failure;
+        let votes = |node: &u32| {
+            self.get.is_none_or(|get| get.witnesses.contains(node) || get.fillers.contains(node))
+        };
+        let usable = |nodes: &[u32]| {
+            nodes.iter().filter(|to| members.contains(to) && votes(to) && is_usable(**to)).count()
+        };
+        let has_homes = match &homes[..] {
+            _ if *pw == 0 => true,
+            [] => usable(members) == members.len(),
+            homes => homes.iter().all(|homes| usable(homes) >= *pw),
+        };
+        usable(members) >= *w && has_homes && self.get.is_none_or(|get| usable(&get.witnesses) > 0)
+    }
+
+    fn talks(&self, from: u32, to: u32, since_ns: u64) -> bool {
+        path(from, to).into_iter().all(|part| !self.run.any.touches(part, since_ns, self.attempt.ended_ns))
+    }
+
+    fn reaches_since(&self, from: u32, to: u32, since_ns: u64) -> bool {
+        self.talks(from, to, since_ns)
+            && !self.run.disk_faults.touches(Part::Node(to), since_ns, self.attempt.ended_ns)
+    }
+
+    fn reaches(&self, from: u32, to: u32) -> bool {
+        self.reaches_since(from, to, self.attempt.began_ns)
+    }
+
+    fn is_cut_off(&self, from: u32, to: u32, since_ns: u64) -> bool {
+        path(from, to).into_iter().any(|part| self.run.total.covers(part, since_ns, self.attempt.ended_ns))
+    }
+
+    fn suspects(&self, from: u32, to: u32) -> bool {
+        self.run.suspicions.touches(Part::Link(from, to), self.attempt.began_ns, self.attempt.ended_ns)
+    }
+
+    /// Checks whether `from` reaches `to`, and must know that. An earlier fault counts only while a suspicion outlasts it, or if
+    /// it has met an earlier attempt.
+    fn relies_on(&self, from: u32, to: u32) -> bool {
+        let recently_ns = self.attempt.began_ns.saturating_sub(self.run.delays.recovery_ns);
+        let may_suspect = self.run.internals.is_none() || self.suspects(from, to);
+        self.reaches_since(from, to, if may_suspect { recently_ns } else { recently_ns.max(self.first_ns) })
+    }
+
+    fn is_home(&self, node: u32) -> bool {
+        !self.failure.homes.is_empty() && self.failure.homes.iter().all(|homes| homes.contains(&node))
+    }
+
+    /// Returns the node asked, and those that have coordinated for it. From outside, that may be any home, or any member if the node
+    /// asked may have avoided all homes.
+    fn coordinators(&self) -> Vec<u32> {
+        let (asked, Failure { members, homes, offered_to, .. }) = (self.attempt.node, self.failure);
+        let mut nodes = Vec::new();
+        if self.run.internals.is_some() {
+            nodes.extend(offered_to);
+        } else if self.get.is_none() && !self.is_home(asked) {
+            let has_home = members.iter().any(|node| self.is_home(*node) && self.relies_on(asked, *node));
+            nodes = if has_home { homes.concat() } else { members.clone() };
+            nodes.extend(offered_to);
+            nodes.retain(|node| !self.is_cut_off(asked, *node, self.attempt.began_ns));
+        }
+        nodes.push(asked);
+        nodes
+    }
+
+    /// A get, or a write that has certainly done nothing, could have used the disks of other nodes.
+    fn needs_disk_of_coordinator(&self) -> bool {
+        self.get.is_none() && self.attempt.outcome != Outcome::Refused
+    }
+
+    fn has_failed(&self, coordinator: u32) -> bool {
+        let Attempt { node: asked, began_ns, .. } = *self.attempt;
+        !self.failure.members.contains(&coordinator)
+            || !self.talks(asked, coordinator, began_ns)
+            || (self.needs_disk_of_coordinator() && !self.reaches(asked, coordinator))
+            || !self.has_quorum(|to| self.reaches(coordinator, to))
+    }
+
+    fn lacks_news(&self, coordinator: u32) -> bool {
+        !self.has_quorum(|to| self.relies_on(coordinator, to))
+            || (self.run.internals.is_none() && !self.relies_on(self.attempt.node, coordinator))
+    }
+
+    fn lacks_room(&self, coordinator: u32) -> bool {
+        !self.has_quorum(|to| self.reaches(coordinator, to) && !self.failure.full_fallbacks.contains(&to))
+    }
+
+    /// Checks whether the disk of `node` had a long queue that the cluster has not built by itself.
+    fn is_busy(&self, node: u32) -> bool {
+        let Attempt { began_ns, ended_ns, .. } = *self.attempt;
+        let mut strains = self.run.internals.iter().flat_map(|it| &it.strains);
+        self.run.long_queues.touches(Part::Node(node), began_ns, ended_ns)
+            && strains.any(|strain| *strain.start() <= ended_ns && *strain.end() >= began_ns)
+    }
+
+    /// Fallbacks must replace one busy home. If they replaced several, they would spread the overload.
+    fn is_overloaded(&self, coordinator: u32) -> bool {
+        let is_free = |to| self.reaches(coordinator, to) && !self.is_busy(to);
+        let busy = self.failure.members.iter().filter(|node| self.is_busy(**node)).count();
+        let has_busy_home = self.failure.homes.iter().flatten().any(|home| self.is_busy(*home));
+        (self.needs_disk_of_coordinator() && self.is_busy(coordinator))
+            || !self.has_quorum(is_free)
+            || (busy > 1 && has_busy_home && !self.has_quorum(|to| is_free(to) && self.is_home(to)))
+    }
+
+    /// Checks whether the time ran out, and was too short for the work and for the nodes that `from` had to try in vain.
+    fn lacks_time(&self, from: u32) -> bool {
+        let Attempt { began_ns, ended_ns, .. } = *self.attempt;
+        let has_run_out = ended_ns.saturating_sub(began_ns) >= self.failure.timeout_ns / 2;
+        has_run_out
+            && self.work_ns(from) + self.tries(from) * self.run.delays.try_ns > self.failure.timeout_ns
+    }
+
+    /// Returns the time that the attempt needs if each step is as slow as the slowest one of that moment.
+    fn work_ns(&self, from: u32) -> u64 {
+        let Some(Internals { message_times, disk_times, .. }) = self.run.internals else {
+            return self.run.delays.write_ns;
+        };
+        let round_trips = match self.get {
+            None => WRITE_ROUND_TRIPS + self.failure.full_fallbacks.len() as u64,
+            Some(_) if self.has_quorum(|to| self.is_home(to) && self.relies_on(from, to)) => GET_ROUND_TRIPS,
+            // The get asks one fallback after the other for a copy.
+            Some(_) => GET_ROUND_TRIPS + self.failure.members.len() as u64,
+        };
+        round_trips * (2 * message_times.during(self.attempt) + disk_times.during(self.attempt))
+    }
+
+    /// Counts the useless nodes that `from` may wait for. All that it knows to be unreachable cost one try together.
+    fn tries(&self, from: u32) -> u64 {
+        let (&Attempt { began_ns, ended_ns, .. }, members) = (self.attempt, &self.failure.members);
+        let known_ns = began_ns.saturating_sub(self.run.delays.detection_ns);
+        let has_watched = !self.run.total.touches(Part::Node(from), known_ns, ended_ns);
+        let needs_suspects = !self.has_quorum(|to| self.reaches(from, to) && !self.suspects(from, to));
+        let is_known = |to: &u32| {
+            (has_watched && self.is_cut_off(from, *to, known_ns))
+                || (!needs_suspects && self.run.suspicions.covers(Part::Link(from, *to), began_ns, ended_ns))
+        };
+        let homes = self.failure.homes.iter().flatten().filter(|home| !members.contains(home));
+        let useless = members.iter().filter(|to| !self.relies_on(from, **to) || self.is_busy(**to));
+        let (known, unknown): (BTreeSet<u32>, BTreeSet<u32>) =
+            useless.chain(homes).copied().partition(is_known);
+        unknown.len() as u64 + u64::from(self.run.internals.is_some() && !known.is_empty())
+    }
+}

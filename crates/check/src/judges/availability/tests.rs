@@ -1,0 +1,143 @@
+use super::*;
+use crate::Exemption::{CoordinatorFailed, DetectionTime, Overloaded, ShortTimeout};
+use crate::{Change, Load, Ruling, Service, ServiceLog, WriteId, judge_service};
+
+const MS: u64 = 1_000_000;
+
+fn outage(part: Part, from_ms: u64, until_ms: u64) -> Outage {
+    Outage { part, period: from_ms * MS..=until_ms * MS, is_total: true }
+}
+
+/// An attempt at node 1 of 5 uses up its time from 5.0 to 5.2 s. It needs two nodes, and its homes are 2, 3 and 4.
+struct Story {
+    failure: Failure,
+    outcome: Outcome,
+    outages: Vec<Outage>,
+    internals: Internals,
+}
+
+impl Story {
+    fn new() -> Self {
+        let (members, homes) = (vec![1, 2, 3, 4, 5], vec![vec![2, 3, 4]]);
+        let failure = Failure { timeout_ns: 200 * MS, w: 2, members, homes, ..Failure::default() };
+        Self { failure, outcome: Outcome::Unknown, outages: Vec::new(), internals: Internals::default() }
+    }
+
+    fn parts(&self) -> (Observations, Attempt) {
+        let delays =
+            Delays { write_ns: 600 * MS, try_ns: 20 * MS, detection_ns: 3_000 * MS, recovery_ns: 1_000 * MS };
+        let (outages, internals) = (self.outages.clone(), Some(self.internals.clone()));
+        let failure = Some(Box::new(self.failure.clone()));
+        let attempt =
+            Attempt { node: 1, began_ns: 5_000 * MS, ended_ns: 5_200 * MS, outcome: self.outcome, failure };
+        (Observations { outages, delays, internals, ..Observations::default() }, attempt)
+    }
+
+    fn excuse_of_write(&self) -> Option<Exemption> {
+        let (observations, attempt) = self.parts();
+        let write = Write {
+            id: WriteId(1),
+            client: 1,
+            change: Change::Put,
+            seen: Vec::new(),
+            attempts: vec![attempt],
+        };
+        Case::of_write(&Timetables::of(&observations), &write, &write.attempts[0]).unwrap().excuse()
+    }
+
+    fn is_get_convicted(&self, witnesses: &[u32], fillers: &[u32]) -> bool {
+        let (observations, attempt) = self.parts();
+        let get = FailedGet {
+            witnesses: witnesses.into(),
+            fillers: fillers.into(),
+            ..FailedGet::new("b/k", attempt)
+        };
+        !judge_service(&observations, &ServiceLog { failed_gets: vec![get], ..ServiceLog::default() })
+            .is_green()
+    }
+}
+
+#[test]
+fn a_timeout_is_short_only_for_the_messages_and_disks_of_that_moment() {
+    let mut story = Story::new();
+    story.internals.message_times.note(4_000 * MS, 40 * MS);
+    story.internals.message_times.note(5_100 * MS, MS);
+    assert_eq!(story.excuse_of_write(), None);
+    story.internals.disk_times.note(4_990 * MS, 50 * MS);
+    assert_eq!(story.excuse_of_write(), Some(ShortTimeout));
+}
+
+#[test]
+fn only_a_node_that_coordinated_can_fail_as_the_coordinator() {
+    let mut story = Story::new();
+    story.outages.push(outage(Part::Node(2), 5_100, 9_000));
+    story.failure.offered_to = vec![3];
+    assert_eq!(story.excuse_of_write(), None);
+    story.failure.offered_to = vec![2];
+    assert_eq!(story.excuse_of_write(), Some(CoordinatorFailed));
+}
+
+#[test]
+fn one_stalled_disk_excuses_neither_a_refusal_nor_a_get() {
+    let mut story = Story::new();
+    story.internals.disk_faults.push(outage(Part::Node(1), 4_000, 9_000));
+    assert_eq!(story.excuse_of_write(), Some(CoordinatorFailed));
+    assert!(story.is_get_convicted(&[2, 3, 4], &[]));
+    story.outcome = Outcome::Refused;
+    assert_eq!(story.excuse_of_write(), None);
+}
+
+#[test]
+fn the_time_of_detection_needs_a_fault_and_ends_with_the_first_message() {
+    let mut story = Story::new();
+    let links = |until_ms| (2..=5).map(|to| outage(Part::Link(1, to), 1_000, until_ms)).collect();
+    story.internals.suspicions = links(5_100);
+    assert_eq!(story.excuse_of_write(), None);
+    story.outages = links(4_900);
+    assert_eq!(story.excuse_of_write(), Some(DetectionTime));
+    story.internals.suspicions = links(4_950);
+    assert_eq!(story.excuse_of_write(), None);
+}
+
+#[test]
+fn an_overload_needs_long_queues_at_the_homes_and_a_cause_that_lasts() {
+    let mut story = Story::new();
+    story.internals.strains = vec![0..=6_000 * MS];
+    story.internals.long_queues.push(outage(Part::Node(2), 1_000, 9_000));
+    assert_eq!(story.excuse_of_write(), None);
+    story.internals.long_queues.push(outage(Part::Node(3), 1_000, 9_000));
+    assert_eq!(story.excuse_of_write(), Some(Overloaded));
+    story.internals.strains = vec![0..=4_000 * MS];
+    assert_eq!(story.excuse_of_write(), None);
+}
+
+#[test]
+fn a_get_must_succeed_with_one_witness_and_enough_fillers() {
+    let mut story = Story::new();
+    story.outages = vec![outage(Part::Node(2), 0, 9_000), outage(Part::Node(3), 0, 9_000)];
+    assert!(story.is_get_convicted(&[2, 3, 4], &[1, 5]));
+    assert!(!story.is_get_convicted(&[2, 3, 4], &[]));
+    assert!(!story.is_get_convicted(&[2, 3], &[1, 5]));
+    story.failure.pw = 2;
+    assert!(!story.is_get_convicted(&[2, 3, 4], &[1, 5]));
+}
+
+#[test]
+fn a_cluster_must_carry_again_only_what_it_has_carried() {
+    let judge = |counts: [(u64, u64); 2]| {
+        let loads = Some(counts.map(|(attempts, failed)| Load {
+            from_ns: 0,
+            until_ns: 5_000 * MS,
+            attempts,
+            failed,
+        }));
+        judge_service(&Observations::default(), &ServiceLog { loads, ..ServiceLog::default() }).service
+            [&Service::Recovers]
+            .clone()
+    };
+    assert_eq!(judge([(1_000, 0), (1_000, 5)]), Ruling::Held { cases: 1 });
+    assert_eq!(judge([(1_000, 0), (3_000, 2_500)]).violations(), 1);
+    assert_eq!(judge([(1_000, 0), (3_000, 1_500)]), Ruling::Held { cases: 1 });
+    assert_eq!(judge([(1_000, 100), (1_000, 900)]).cases(), 0);
+    assert_eq!(judge([(1_000, 0), (20, 20)]).cases(), 0);
+}

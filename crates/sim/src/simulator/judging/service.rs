@@ -1,0 +1,56 @@
+//! Records the gets of the clients, and their load before and after the faults, for the judges of the service.
+
+use cartwheel_check::{Load, ServiceLog};
+
+use crate::scenario::Scenario;
+
+/// After a fault, a cluster has this many times `request_timeout` to get back to its load: 15 s with the defaults of real nodes.
+const RECOVERY_TIMEOUTS: u64 = 3;
+
+#[derive(Debug, Default)]
+pub(crate) struct ServiceRecord {
+    pub log: ServiceLog,
+    timeout_ns: u64,
+    has_had_fault: bool,
+}
+
+impl ServiceRecord {
+    pub fn new(scenario: &Scenario) -> Self {
+        let (mut log, mut load) = (ServiceLog::default(), Load::default());
+        load.until_ns = scenario.duration.ns();
+        log.loads = Some([load; 2]);
+        Self { log, timeout_ns: scenario.cluster.request_timeout.ns(), has_had_fault: false }
+    }
+
+    pub fn has_had_fault(&self) -> bool {
+        self.has_had_fault
+    }
+
+    pub fn on_fault(&mut self, now_ns: u64, until_ns: u64) {
+        self.has_had_fault = true;
+        let Some([before, after]) = &mut self.log.loads else { return };
+        before.until_ns = before.until_ns.min(now_ns);
+        // For a shorter time, queues can hide a load that is too high.
+        if before.until_ns < self.timeout_ns {
+            before.attempts = 0;
+        }
+        after.from_ns = after.from_ns.max(until_ns + RECOVERY_TIMEOUTS * self.timeout_ns);
+        (after.attempts, after.failed) = (0, 0);
+    }
+
+    pub fn count(&mut self, began_ns: u64, result: Result<(), ()>) {
+        let Some(loads) = &mut self.log.loads else { return };
+        let load = &mut loads[usize::from(self.has_had_fault)];
+        if (load.from_ns..load.until_ns).contains(&began_ns) {
+            load.attempts += 1;
+            load.failed += u64::from(result.is_err());
+        }
+    }
+
+    /// Removes the failed gets that ended before `at_ns`, and returns a log of them alone.
+    pub fn take_gets_before(&mut self, at_ns: u64) -> ServiceLog {
+        let mut log = ServiceLog::default();
+        log.failed_gets = self.log.failed_gets.extract_if(.., |get| get.attempt.ended_ns < at_ns).collect();
+        log
+    }
+}

@@ -1,0 +1,84 @@
+//! Draws the runs in which nothing is lost and yet requests may fail: disks with queues under an open loop, and slow links.
+
+use super::cluster::settle;
+use super::shapes::keep_harmless_faults;
+use super::{pick, tenths};
+use crate::scenario::{
+    ArrivalSpec, ClusterSpec, DeviceSpec, DiskSpec, Fault, KindSpec, Latency, NetworkSpec, PopularitySpec,
+    Probability, RequestMix, Scenario, ScenarioFile, Span, Stall,
+};
+use crate::simulator::streams::Stream;
+
+pub(super) fn draw_read_rule(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.further.cluster.fallbacks_fill_reads = (stream.below(8) == 0).then_some(false);
+}
+
+pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
+    match stream.below(120) {
+        0..3 => draw_queues(stream, scenario),
+        3..5 => draw_slow_links(stream, scenario),
+        _ => {}
+    }
+}
+
+/// Gives the scenario a small cluster with the usual quorums, whose background work suits slow disks and links.
+fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
+    let ClusterSpec {
+        read_policy, hedge_after, suspect_after, last_write_wins, digest_reply_bytes_min, ..
+    } = scenario.cluster;
+    scenario.cluster = ClusterSpec {
+        partitions: 16,
+        request_timeout,
+        replica_timeout: Span::from_ns(request_timeout.ns() / 20),
+        anti_entropy_interval: Span::from_ms(1_000),
+        read_policy,
+        hedge_after,
+        suspect_after,
+        last_write_wins,
+        digest_reply_bytes_min,
+        ..ClusterSpec::of(stream.between(3, 6) as u32)
+    };
+    scenario.settle = settle(&scenario.cluster);
+    (scenario.network, scenario.disk) = (NetworkSpec::default(), DiskSpec::default());
+    (scenario.zone, scenario.fault) = (Vec::new(), Vec::new());
+    (scenario.listing, scenario.expiry) = (None, None);
+}
+
+/// The disks carry a steady load, some or all of them stall, and the load goes on. They are slow, so that few requests fill them.
+fn draw_queues(stream: &mut Stream, scenario: &mut Scenario) {
+    draw_plain_cluster(stream, scenario, Span::from_ms(2_000));
+    let (nodes, access_ms) = (scenario.cluster.nodes, stream.between(5, 8));
+    let fixed = |ms| Latency::Fixed { value: Span::from_ms(ms) };
+    let disk = &mut scenario.disk;
+    (disk.read, disk.write, disk.sync) = (fixed(access_ms), fixed(access_ms), fixed(2));
+    disk.device = Some(DeviceSpec { scanned: Span::from_us(20), kib: Span::from_us(1) });
+    let (workload, mut requests_per_visit) = (&mut scenario.workload, 2);
+    if !matches!(workload.kind, KindSpec::DataTypes { .. }) {
+        (workload.kind, requests_per_visit) = (KindSpec::Registers { read: tenths(stream.between(3, 7)) }, 1);
+    }
+    let percent = pick(stream, &[35, 45, 55, 55, 120]);
+    let rate = 10 * percent * u64::from(nodes) / (3 * access_ms * requests_per_visit);
+    (workload.arrivals, workload.popularity) =
+        (ArrivalSpec::Open { rate: rate as f64 }, Some(PopularitySpec::Uniform));
+    (workload.clients, workload.keys, workload.requests) = (400, 100, RequestMix::default());
+    (workload.crash, workload.delete) = (Probability::default(), Probability::default());
+    let (at, lasts) = (Span::from_ms(2_000), Span::from_ms(stream.between(200, 1_500)));
+    let what = pick(stream, &[Stall::Everything, Stall::Syncs]);
+    scenario.fault = (1..=pick(stream, &[1, 2, nodes, nodes]))
+        .map(|node| Fault::DiskStall { at, lasts, node, what })
+        .collect();
+    (scenario.nemesis, scenario.duration) = (None, Span::from_ms(if percent > 100 { 5_000 } else { 11_500 }));
+}
+
+/// A round trip takes up to five times `replica_timeout`, with the timeouts of real nodes.
+fn draw_slow_links(stream: &mut Stream, scenario: &mut Scenario) {
+    draw_plain_cluster(stream, scenario, Span::from_ms(5_000));
+    let min = Span::from_ms(pick(stream, &[100, 150, 300, 600]));
+    scenario.network.client = Some(scenario.network.latency.clone());
+    scenario.network.latency = Latency::Exponential { min, mean: Span::from_ms(5) };
+    (scenario.cluster.partitions, scenario.cluster.swim_interval) = (8, Span::from_ns(10 * min.ns()));
+    scenario.settle = Span::from_ms(600_000);
+    scenario.workload.keys = scenario.workload.keys.min(40);
+    keep_harmless_faults(scenario);
+    scenario.nemesis.get_or_insert_default().every = Span::from_ms(5_000);
+}
