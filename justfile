@@ -59,7 +59,7 @@ bench-page:
 ci:
     .ci/run
 
-# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, digests as wasm32, Prometheus, Riak's clients, and the papers.
+# Run CI, and then the checks that take too long for it: more seeds, madsim, the benchmark, damaged disks, longer schedules, digests as wasm32, Prometheus, Riak's clients, and the papers.
 ci-full $CARGO_INCREMENTAL="0":
     .ci/run
     ci/fuzz.sh 500..1500
@@ -69,6 +69,7 @@ ci-full $CARGO_INCREMENTAL="0":
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 ci/test.sh --test store -- crash_images a_flipped_bit
     ci/one-fault.sh
+    TEST_TIME_LIMIT=1h CARTWHEEL_DEVIATIONS=3 ci/test.sh --test stories schedules::
     ci/wasm.sh
     ci/prometheus.sh
     conformance/run.sh

@@ -11,7 +11,7 @@ use cartwheel_core::id::{CallId, NodeId, RequestId, StoreId};
 use cartwheel_core::listing::{Entry, Listing, ListingError, ListingOp, ListingRequest, Part};
 use cartwheel_core::membership::{Cluster, Contact, LastBoot};
 use cartwheel_core::message::Message;
-use cartwheel_core::replica::{HintTotal, Record};
+use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Ring, RingEpoch};
 use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
@@ -23,8 +23,8 @@ use cartwheel_core::{
 
 const PARTITIONS: u32 = 64;
 
-mod describe;
-mod store;
+pub mod describe;
+pub mod store;
 
 pub struct TestCluster {
     pub now: Instant,
@@ -223,7 +223,7 @@ impl TestCluster {
             store: self.store_id(node),
             number: self.now.0,
             continuous_since: self.now.0,
-            owed: self.hint_totals(node),
+            owed: store::hint_totals(&self.disks[&node]),
             cluster: self.clusters.get(&node).cloned(),
             seed: [node as u8; 32],
         };
@@ -238,18 +238,6 @@ impl TestCluster {
 
     fn store_id(&self, node: u64) -> StoreId {
         StoreId(node + 100 * self.disks_lost.get(&node).copied().unwrap_or(0))
-    }
-
-    fn hint_totals(&self, node: u64) -> Vec<(NodeId, HintTotal)> {
-        let mut totals: BTreeMap<NodeId, HintTotal> = BTreeMap::new();
-        for record in self.disks[&node].values() {
-            for home in &record.hints {
-                let total = totals.entry(*home).or_default();
-                total.keys += 1;
-                total.bytes += record.siblings.value_bytes();
-            }
-        }
-        totals.into_iter().collect()
     }
 
     /// Restarts a node with an empty disk.

@@ -14,6 +14,7 @@ mod props_changes;
 mod puts;
 mod quorums;
 mod repeated_requests;
+mod schedules;
 mod script;
 mod siblings;
 mod starts;

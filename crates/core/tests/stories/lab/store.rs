@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use cartwheel_core::anti_entropy::{Leaf, MerkleTree};
+use cartwheel_core::id::NodeId;
 use cartwheel_core::listing::{EntryPage, Scan};
-use cartwheel_core::replica::Record;
+use cartwheel_core::replica::{HintTotal, Record};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{
     Page, RecordSummary, StorageCompletion, StorageError, StorageOp, StorageRequest,
@@ -18,62 +19,20 @@ impl TestCluster {
     pub(super) fn store(&mut self, node: u64, StorageRequest { ticket, op }: StorageRequest) {
         let failed = self.broken.contains(&node);
         let disk = self.disks.get_mut(&node).unwrap();
+        let error = StorageError::Failed;
         let completion = match op {
-            StorageOp::Read { key } => {
-                let held = disk.get(&key).map(|record| record.siblings.clone()).unwrap_or_default();
-                let result = if failed { Err(StorageError::Failed) } else { Ok(held) };
-                StorageCompletion::Read { ticket, result }
-            }
-            StorageOp::ScanHints { home, after, limit } => {
-                let hints =
-                    page(disk, after.as_ref(), limit, |_, record| record.hints.contains(&home)).records;
-                StorageCompletion::Hints { ticket, result: Ok(hints) }
-            }
-            StorageOp::TreeHashes { partition, nodes } => {
-                let tree = tree(disk, partition);
-                let hashes = nodes.iter().map(|node| tree.hash(*node)).collect();
-                StorageCompletion::TreeHashes { ticket, result: Ok(hashes) }
-            }
-            StorageOp::LeafKeys { partition, leaves } => {
-                StorageCompletion::LeafKeys { ticket, result: Ok(leaf_keys(disk, partition, &leaves)) }
-            }
-            StorageOp::ScanPartition { partition, after, limit } => {
-                let fits = |key: &Key, record: &Record| {
-                    key.token().partition(PARTITIONS) == partition && record.hints.is_empty()
-                };
-                StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
-            }
-            StorageOp::ScanTombstones { after, limit } => {
-                let fits = |_: &Key, record: &Record| !record.siblings.is_found() && record.hints.is_empty();
-                StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
-            }
-            StorageOp::ScanExpired { .. } => unreachable!("no story sets `expiry_interval`"),
-            StorageOp::Scan { scan } => {
-                let result = if failed { Err(StorageError::Failed) } else { Ok(scan_disk(disk, &scan)) };
-                StorageCompletion::Found { ticket, result }
-            }
-            StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: Ok(occupied(disk)) },
-            StorageOp::Names { keys } => StorageCompletion::Names { ticket, result: Ok(names(disk, &keys)) },
-            StorageOp::SaveCluster { .. } if failed => {
-                StorageCompletion::Saved { ticket, result: Err(StorageError::Failed) }
-            }
-            StorageOp::SaveCluster { cluster } => {
-                self.clusters.insert(node, cluster);
-                StorageCompletion::Saved { ticket, result: Ok(()) }
-            }
             StorageOp::Apply { .. } if self.hung.contains(&node) => return,
-            StorageOp::Apply { .. } if failed => {
-                StorageCompletion::Applied { ticket, result: Err(StorageError::Failed) }
+            StorageOp::Apply { .. } if failed => StorageCompletion::Applied { ticket, result: Err(error) },
+            StorageOp::Read { .. } if failed => StorageCompletion::Read { ticket, result: Err(error) },
+            StorageOp::Scan { .. } if failed => StorageCompletion::Found { ticket, result: Err(error) },
+            StorageOp::SaveCluster { .. } if failed => {
+                StorageCompletion::Saved { ticket, result: Err(error) }
             }
-            StorageOp::Apply { key, update } => {
-                let applied = update.apply(disk.get(&key)).map(|(record, change)| {
-                    match record {
-                        Some(record) => disk.insert(key, record),
-                        None => disk.remove(&key),
-                    };
-                    change
-                });
-                StorageCompletion::Applied { ticket, result: Ok(applied) }
+            op => {
+                if let StorageOp::SaveCluster { cluster } = &op {
+                    self.clusters.insert(node, cluster.clone());
+                }
+                execute(disk, PARTITIONS, StorageRequest { ticket, op })
             }
         };
         let is_update = matches!(completion, StorageCompletion::Applied { result: Ok(Ok(_)), .. });
@@ -88,6 +47,75 @@ impl TestCluster {
     }
 }
 
+/// Executes a request on a disk that works. The caller keeps the state of the cluster.
+pub fn execute(
+    disk: &mut BTreeMap<Key, Record>,
+    partitions: u32,
+    StorageRequest { ticket, op }: StorageRequest,
+) -> StorageCompletion {
+    match op {
+        StorageOp::Read { key } => {
+            let held = disk.get(&key).map(|record| record.siblings.clone()).unwrap_or_default();
+            StorageCompletion::Read { ticket, result: Ok(held) }
+        }
+        StorageOp::ScanHints { home, after, limit } => {
+            let hints = page(disk, after.as_ref(), limit, |_, record| record.hints.contains(&home)).records;
+            StorageCompletion::Hints { ticket, result: Ok(hints) }
+        }
+        StorageOp::TreeHashes { partition, nodes } => {
+            let tree = tree(disk, partitions, partition);
+            let hashes = nodes.iter().map(|node| tree.hash(*node)).collect();
+            StorageCompletion::TreeHashes { ticket, result: Ok(hashes) }
+        }
+        StorageOp::LeafKeys { partition, leaves } => StorageCompletion::LeafKeys {
+            ticket,
+            result: Ok(leaf_keys(disk, partitions, partition, &leaves)),
+        },
+        StorageOp::ScanPartition { partition, after, limit } => {
+            let fits = |key: &Key, record: &Record| {
+                key.token().partition(partitions) == partition && record.hints.is_empty()
+            };
+            StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
+        }
+        StorageOp::ScanTombstones { after, limit } => {
+            let fits = |_: &Key, record: &Record| !record.siblings.is_found() && record.hints.is_empty();
+            StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
+        }
+        StorageOp::ScanExpired { now, limit } => {
+            let fits = |_: &Key, record: &Record| record.siblings.next_expiry().is_due(now);
+            StorageCompletion::Page { ticket, result: Ok(page(disk, None, limit, fits)) }
+        }
+        StorageOp::Scan { scan } => {
+            StorageCompletion::Found { ticket, result: Ok(scan_disk(disk, partitions, &scan)) }
+        }
+        StorageOp::Occupied => StorageCompletion::Occupied { ticket, result: Ok(occupied(disk, partitions)) },
+        StorageOp::Names { keys } => StorageCompletion::Names { ticket, result: Ok(names(disk, &keys)) },
+        StorageOp::SaveCluster { .. } => StorageCompletion::Saved { ticket, result: Ok(()) },
+        StorageOp::Apply { key, update } => {
+            let applied = update.apply(disk.get(&key)).map(|(record, change)| {
+                match record {
+                    Some(record) => disk.insert(key, record),
+                    None => disk.remove(&key),
+                };
+                change
+            });
+            StorageCompletion::Applied { ticket, result: Ok(applied) }
+        }
+    }
+}
+
+pub fn hint_totals(disk: &BTreeMap<Key, Record>) -> Vec<(NodeId, HintTotal)> {
+    let mut totals: BTreeMap<NodeId, HintTotal> = BTreeMap::new();
+    for record in disk.values() {
+        for home in &record.hints {
+            let total = totals.entry(*home).or_default();
+            total.keys += 1;
+            total.bytes += record.siblings.value_bytes();
+        }
+    }
+    totals.into_iter().collect()
+}
+
 fn names(disk: &BTreeMap<Key, Record>, keys: &[Key]) -> Vec<RecordSummary> {
     let name = |key: &Key| RecordSummary {
         digest: disk.get(key).map(|record| record.siblings.digest()),
@@ -97,21 +125,21 @@ fn names(disk: &BTreeMap<Key, Record>, keys: &[Key]) -> Vec<RecordSummary> {
 }
 
 /// Scans a disk. Each value is also the index entry of its key.
-fn scan_disk(disk: &BTreeMap<Key, Record>, scan: &Scan) -> EntryPage {
+fn scan_disk(disk: &BTreeMap<Key, Record>, partitions: u32, scan: &Scan) -> EntryPage {
     let records = disk.iter().map(|(key, record)| (key, &record.siblings));
-    scan.of(records, PARTITIONS, |data| vec![("value".into(), data.clone())])
+    scan.of(records, partitions, |data| vec![("value".into(), data.clone())])
 }
 
-fn tree(disk: &BTreeMap<Key, Record>, partition: Partition) -> MerkleTree {
+fn tree(disk: &BTreeMap<Key, Record>, partitions: u32, partition: Partition) -> MerkleTree {
     let mut tree = MerkleTree::default();
-    for (key, record) in disk.iter().filter(|(key, _)| key.token().partition(PARTITIONS) == partition) {
-        tree.replace(key, &Siblings::default(), &record.siblings, PARTITIONS);
+    for (key, record) in disk.iter().filter(|(key, _)| key.token().partition(partitions) == partition) {
+        tree.replace(key, &Siblings::default(), &record.siblings, partitions);
     }
     tree
 }
 
-fn occupied(disk: &BTreeMap<Key, Record>) -> Vec<Partition> {
-    let mut occupied: Vec<Partition> = disk.keys().map(|key| key.token().partition(PARTITIONS)).collect();
+fn occupied(disk: &BTreeMap<Key, Record>, partitions: u32) -> Vec<Partition> {
+    let mut occupied: Vec<Partition> = disk.keys().map(|key| key.token().partition(partitions)).collect();
     // Keys are sorted by their tokens, so the keys of a partition are next to each other.
     occupied.dedup();
     occupied
@@ -119,11 +147,12 @@ fn occupied(disk: &BTreeMap<Key, Record>) -> Vec<Partition> {
 
 fn leaf_keys(
     disk: &BTreeMap<Key, Record>,
+    partitions: u32,
     partition: Partition,
     leaves: &[Leaf],
 ) -> Vec<(Key, cartwheel_core::version::Digest)> {
     let within = |key: &Key| {
-        key.token().partition(PARTITIONS) == partition && leaves.contains(&Leaf::of(key.token(), PARTITIONS))
+        key.token().partition(partitions) == partition && leaves.contains(&Leaf::of(key.token(), partitions))
     };
     let held = disk.iter().filter(|(key, _)| within(key));
     held.map(|(key, record)| (key.clone(), record.siblings.digest())).collect()

@@ -1,0 +1,176 @@
+//! Runs small stories under every schedule with a few deviations (`docs/design/schedules.md`).
+
+mod client;
+mod deviation;
+mod judge;
+mod machine;
+mod search;
+mod story;
+mod world;
+
+use std::time::Duration;
+
+use cartwheel_core::bucket::Datatype;
+use cartwheel_core::flaw::Flaw;
+
+use self::deviation::Placement;
+use self::judge::{Exemption, Guarantee, Verdict};
+use self::search::search;
+use self::story::Action::*;
+use self::story::Line::*;
+use self::story::Story;
+
+const PUTS: Story = Story::new("puts", 3, &[Then(1, Put("milk")), Together(2, Put("eggs")), Then(3, Get)]);
+const RETURN: Story =
+    Story::new("return", 3, &[Given(1, Put("milk")), Then(1, Replace("eggs")), Recover, Then(1, Put("tea"))]);
+const DELETE: Story = Story::new("delete", 3, &[Then(1, Put("milk")), Then(2, Delete)]);
+const LATE_DELETE: Story =
+    Story::new("late delete", 3, &[Given(1, Put("milk")), Then(1, Delete), Meanwhile(2, Put("eggs"))]);
+const FORWARD: Story = Story::new("forward", 4, &[Then(4, Put("milk")), Then(2, Delete)]);
+const REAPING: Story =
+    Story::new("reaping", 4, &[Then(1, Put("milk")), Given(2, Delete), Wait(Duration::from_secs(35))]);
+/// n2 sends its write to n3 last, and that is where the client goes next.
+const RETRY: Story = Story::new("retry", 3, &[Then(2, Put("milk")), Meanwhile(1, Delete)]);
+const COUNTER: Story =
+    Story::new("counter", 3, &[Then(1, Increment("1")), Meanwhile(2, Increment("10"))]).of(Datatype::Counter);
+const DELETED_COUNTER: Story =
+    Story::new("deleted counter", 3, &[Then(1, Increment("1")), Given(2, Delete)]).of(Datatype::Counter);
+const SET: Story = Story::new("set", 3, &[Then(1, Add("milk")), Then(2, Remove("milk"))]).of(Datatype::Set);
+const SET_RACE: Story =
+    Story::new("set race", 3, &[Given(3, Add("eggs")), Then(1, Add("milk")), Together(2, Remove("eggs"))])
+        .of(Datatype::Set);
+const EXPIRY: Story = Story::new(
+    "expiry",
+    3,
+    &[
+        Then(1, PutFor("milk", 3_600)),
+        Together(2, PutFor("eggs", 2)),
+        Wait(Duration::from_secs(3)),
+        Given(3, Get),
+    ],
+);
+
+/// Asserts that no schedule breaks a guarantee, and that one fault needs no exemption but `known`.
+#[expect(clippy::print_stdout, reason = "the docs take their counts from this output")]
+fn check(story: Story, known: Option<Exemption>) {
+    let max: usize = std::env::var("CARTWHEEL_DEVIATIONS").map_or(2, |text| text.parse().unwrap());
+    for (what, story, placement, max) in [
+        ("main steps", story, Placement::MainSteps, max),
+        ("every step", story, Placement::EveryStep, max - 1),
+        ("staying clients", Story { has_staying_clients: true, ..story }, Placement::EveryStep, 1),
+    ] {
+        let report = search(story, placement, max);
+        println!("{}, {what}: {report}", story.name);
+        for (&(verdict, faults), finding) in &report.findings {
+            let is_allowed =
+                matches!(verdict, Verdict::Exempt(case) if faults > 1 || faults == 1 && known == Some(case));
+            assert!(is_allowed, "{verdict:?} with {faults} fault(s):\n{}", finding.shortest);
+        }
+    }
+}
+
+#[test]
+fn concurrent_puts_are_all_kept() {
+    check(PUTS, None);
+}
+
+#[test]
+fn a_node_that_returns_loses_no_write() {
+    check(RETURN, None);
+}
+
+#[test]
+fn a_deleted_value_stays_deleted() {
+    check(DELETE, None);
+}
+
+#[test]
+fn a_repeated_delete_spares_a_later_put() {
+    check(LATE_DELETE, None);
+}
+
+#[test]
+fn a_forwarded_put_stays_deleted() {
+    check(FORWARD, None);
+}
+
+#[test]
+fn a_reaped_key_stays_deleted() {
+    check(REAPING, None);
+}
+
+#[test]
+fn only_a_later_attempt_outlives_a_delete() {
+    check(RETRY, Some(Exemption::LaterAttempt));
+}
+
+#[test]
+fn an_increment_counts_once() {
+    check(COUNTER, None);
+}
+
+#[test]
+fn only_a_repeated_increment_outlives_a_delete() {
+    check(DELETED_COUNTER, Some(Exemption::RepeatedChange));
+}
+
+#[test]
+fn only_a_repeated_add_outlives_a_remove() {
+    check(SET, Some(Exemption::RepeatedChange));
+}
+
+#[test]
+fn a_concurrent_add_and_remove_both_take_effect() {
+    check(SET_RACE, None);
+}
+
+#[test]
+fn values_expire_on_time() {
+    check(EXPIRY, None);
+}
+
+#[test]
+fn the_docs_show_the_cases_that_one_fault_causes() {
+    let page =
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/design/schedules.md"))
+            .unwrap();
+    for (story, case, schedules) in [(RETRY, Exemption::LaterAttempt, 1), (SET, Exemption::RepeatedChange, 7)]
+    {
+        let report = search(story, Placement::EveryStep, 1);
+        let finding = report.findings.get(&(Verdict::Exempt(case), 1)).expect("the case still exists");
+        assert!(page.contains(&finding.shortest), "the page lacks:\n{}", finding.shortest);
+        assert_eq!(finding.schedules, schedules, "{case:?}");
+    }
+}
+
+/// Returns the verdict of the shortest schedule that fails, and the number of its faults.
+fn first_failure(story: Story) -> Option<(Verdict, usize)> {
+    search(story, Placement::MainSteps, 2).findings.into_keys().next()
+}
+
+#[test]
+fn one_fault_brings_a_deleted_value_back_if_attempts_have_no_numbers() {
+    let story = Story { has_numbered_attempts: false, ..DELETE };
+    assert_eq!(first_failure(story), Some((Verdict::Broken(Guarantee::StaysDeleted), 1)));
+}
+
+#[test]
+fn the_search_finds_planted_bugs() {
+    for (flaw, story, guarantee, faults) in [
+        (Flaw::ExpiryTakesSiblings, EXPIRY, Guarantee::Kept, 0),
+        (Flaw::AmnesiaReusesActor, RETURN, Guarantee::Kept, 1),
+        (Flaw::WCountsPartitions, PUTS, Guarantee::AllShown, 1),
+        (Flaw::HungDiskPassesPutOn, DELETE, Guarantee::StaysDeleted, 1),
+        (
+            Flaw::RetryNewCoordinator,
+            Story::new("forwarded increment", 4, &[Then(4, Increment("1"))]).of(Datatype::Counter),
+            Guarantee::Once,
+            1,
+        ),
+        (Flaw::ForwardWithoutHandshake, FORWARD, Guarantee::StaysDeleted, 2),
+        (Flaw::RepairTreatsMissingAsStale, REAPING, Guarantee::StaysDeleted, 2),
+    ] {
+        let found = first_failure(Story { flaw: Some(flaw), ..story });
+        assert_eq!(found, Some((Verdict::Broken(guarantee), faults)), "{flaw}");
+    }
+}

@@ -1,0 +1,178 @@
+//! Plays a client library for one action, and keeps what it has sent and got.
+
+use std::time::Duration;
+
+use cartwheel_core::datatype::{Op, SetOp, State};
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::time::Instant;
+use cartwheel_core::version::{Context, Siblings, Value};
+use cartwheel_core::{Answer, ClientError, ClientOp, ReadOptions, WriteOptions};
+
+use super::story::{Action, INCREMENTS, Story};
+
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const ATTEMPTS_MAX: u32 = 4;
+const BACKOFF: Duration = Duration::from_millis(50);
+
+pub struct Client {
+    story: Story,
+    pub action: Action,
+    pub id: RequestId,
+    pub node: u64,
+    pub call: Option<CallId>,
+    /// The time of the next attempt, or the end of the wait for `call`. `None`: the action has ended.
+    pub wakes_at: Option<Instant>,
+    failures: u32,
+    pub began_at: Instant,
+    pub read: Option<Read>,
+    /// The number of attempts of the write that a node may have executed.
+    pub attempts_run: u32,
+    pub succeeded_at: Option<Instant>,
+    pub ended_at: Instant,
+    /// A node had a request of this client while one clock was wrong, and it could not read a majority of right ones.
+    pub has_met_clock_doubt: bool,
+}
+
+pub struct Read {
+    pub names: Vec<String>,
+    pub context: Context,
+    pub at: Instant,
+}
+
+#[derive(Debug)]
+pub enum Failure {
+    Unreachable,
+    ConnectionBroken,
+    NoResponse,
+    Error(ClientError),
+}
+
+impl Client {
+    pub fn new(story: Story, id: RequestId, node: u64, action: Action, now: Instant) -> Self {
+        Self {
+            story,
+            action,
+            id,
+            node,
+            call: None,
+            wakes_at: Some(now),
+            failures: 0,
+            began_at: now,
+            read: None,
+            attempts_run: 0,
+            succeeded_at: None,
+            ended_at: now,
+            has_met_clock_doubt: false,
+        }
+    }
+
+    pub fn is_reading(&self) -> bool {
+        self.action.reads_first() && self.read.is_none()
+    }
+
+    /// Returns the context of the put or delete that follows `earlier` attempts.
+    pub fn context(&self, earlier: u32) -> Context {
+        let context = self.read.as_ref().map_or(Context::EMPTY, |read| read.context.clone());
+        if self.story.has_numbered_attempts { context.with_attempt(self.id, earlier) } else { context }
+    }
+
+    pub fn begin_attempt(&mut self, call: CallId, now: Instant) -> ClientOp {
+        self.call = Some(call);
+        self.wakes_at = Some(now + ATTEMPT_TIMEOUT);
+        let put = |value, ttl| {
+            let options = WriteOptions { ttl, ..WriteOptions::default() };
+            ClientOp::Put { context: self.context(self.attempts_run), value, options }
+        };
+        let context = self.read.as_ref().map(|read| read.context.clone());
+        let update = |op| ClientOp::Update { op, context, options: WriteOptions::default() };
+        match if self.is_reading() { Action::Get } else { self.action } {
+            Action::Get => ClientOp::Get(ReadOptions::default()),
+            Action::Put(name) | Action::Replace(name) => put(Value::Data(name.into()), None),
+            Action::PutFor(name, seconds) => put(Value::Data(name.into()), Some(seconds)),
+            Action::Delete => put(Value::Tombstone, None),
+            Action::Increment(name) => update(Op::Counter(name.parse().unwrap())),
+            Action::Add(name) => update(Op::Set(SetOp { adds: vec![name.into()], removes: vec![] })),
+            Action::Remove(name) => update(Op::Set(SetOp { adds: vec![], removes: vec![name.into()] })),
+        }
+    }
+
+    pub fn on_answer(&mut self, answer: &Answer, now: Instant) {
+        let has_more = if self.is_reading() {
+            self.read = Some(Read { names: names(&answer.siblings), context: answer.context(), at: now });
+            match self.action {
+                Action::Get => false,
+                Action::Replace(_) => true,
+                _ => answer.siblings.is_found(),
+            }
+        } else {
+            self.attempts_run += 1;
+            false
+        };
+        self.call = None;
+        self.failures = 0;
+        self.wakes_at = has_more.then_some(now);
+        self.succeeded_at = (!has_more).then_some(now);
+        self.ended_at = now;
+    }
+
+    pub fn on_failure(&mut self, failure: &Failure, now: Instant) {
+        let may_have_run = match failure {
+            Failure::Unreachable => false,
+            Failure::ConnectionBroken | Failure::NoResponse => true,
+            Failure::Error(error) => {
+                matches!(error, ClientError::Timeout { .. } | ClientError::QuorumUnmet { .. })
+            }
+        };
+        self.attempts_run += u32::from(may_have_run && !self.is_reading());
+        let stays = match failure {
+            Failure::Unreachable | Failure::NoResponse => false,
+            Failure::ConnectionBroken => true,
+            Failure::Error(_) => may_have_run && self.story.has_staying_clients,
+        };
+        if !stays || self.is_reading() {
+            self.node = self.node % self.story.nodes + 1;
+        }
+        self.call = None;
+        self.failures += 1;
+        self.wakes_at = (self.failures < ATTEMPTS_MAX).then_some(now + BACKOFF);
+        self.ended_at = now;
+    }
+
+    /// Returns whether this client has read `name`, and has sent a write that removes it.
+    pub fn removes(&self, name: &str) -> bool {
+        let is_meant = !matches!(self.action, Action::Remove(element) if element != name);
+        is_meant && self.attempts_run > 0 && self.read.as_ref().is_some_and(|read| read.count(name) > 0)
+    }
+}
+
+impl Read {
+    pub fn count(&self, name: &str) -> usize {
+        self.names.iter().filter(|shown| *shown == name).count()
+    }
+}
+
+/// Returns the values, elements or increments in a state, in order.
+pub fn names(siblings: &Siblings) -> Vec<String> {
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let mut names = Vec::new();
+    for version in siblings.versions() {
+        match &version.value {
+            Value::Tombstone => {}
+            Value::Data(bytes) => names.push(text(bytes)),
+            Value::DataType(value) => match value.state() {
+                State::Set(set) => names.extend(set.elements().map(|element| text(element))),
+                State::Counter(counter) => {
+                    let mut rest = usize::try_from(counter.value()).unwrap();
+                    for name in INCREMENTS {
+                        names.extend(vec![name.to_owned(); rest % 10]);
+                        rest /= 10;
+                    }
+                    assert_eq!(rest, 0, "the counter is higher than all increments");
+                }
+                state => panic!("no story writes {state:?}"),
+            },
+        }
+    }
+    names.sort();
+    names
+}

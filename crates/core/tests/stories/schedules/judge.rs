@@ -1,0 +1,129 @@
+//! Judges a run by what its clients have sent and got.
+
+use std::time::Duration;
+
+use cartwheel_core::replica::Write;
+use cartwheel_core::time::Instant;
+
+use super::client::{Client, Read};
+use super::story::Action;
+use super::world::World;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Guarantee {
+    Kept,
+    StaysDeleted,
+    Once,
+    AllShown,
+    Converged,
+    /// With one fault, every action succeeds whose client goes on to the next node.
+    Available,
+    Invariants,
+}
+
+/// The cases in which a value is there that should be gone. `docs/design/schedules.md` says why they stay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Exemption {
+    /// A put was executed twice, and the remover had read only the earlier attempt.
+    LaterAttempt,
+    /// A change of a data type was executed twice, and the remover had read only one execution.
+    RepeatedChange,
+    /// A value outlives its time, because the node of its writer or its reader could not outvote a wrong clock.
+    ClockInDoubt,
+}
+
+/// A broken guarantee comes first in the order, so that no exemption hides it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Verdict {
+    Broken(Guarantee),
+    Exempt(Exemption),
+}
+
+/// Returns the worst verdict with its reason, or `None` if all guarantees have held.
+pub fn judge(world: &World, faults: usize) -> Option<(Verdict, String)> {
+    let nodes = world.setting.story.nodes as usize;
+    let (actors, last) = world.clients.split_at(world.clients.len() - nodes);
+    let mut found = Vec::new();
+    let shown: Vec<_> = last.iter().map(|reader| reader.read.as_ref().map(|read| &read.names)).collect();
+    if !world.has_settled || shown.iter().any(|names| names.is_none() || *names != shown[0]) {
+        found.push((
+            Verdict::Broken(Guarantee::Converged),
+            format!("the nodes do not come to agree, and show {shown:?}"),
+        ));
+    }
+    let must_succeed = faults <= 1 && !world.setting.story.has_staying_clients;
+    if let Some(failed) = actors.iter().find(|client| must_succeed && client.succeeded_at.is_none()) {
+        found.push((Verdict::Broken(Guarantee::Available), format!("`{}` fails", failed.action)));
+    }
+    for (index, reader) in world.clients.iter().enumerate().rev() {
+        let Some(read) = &reader.read else { continue };
+        let is_last = index >= actors.len();
+        // Without fallbacks, the quorums of a read and of an earlier write have a node in common.
+        let is_fresh = is_last || nodes == 3;
+        let is_before =
+            |client: &Client| is_fresh && client.succeeded_at.is_some_and(|at| at < reader.began_at);
+        for writer in actors {
+            let Some(name) = writer.action.written() else { continue };
+            let remover = actors.iter().find(|client| client.removes(name) && is_before(client));
+            let (verdict, what) = match (read.count(name), remover) {
+                (0, _) if is_before(writer) && !may_be_missing(actors, writer, read) => (
+                    Verdict::Broken(if is_last { Guarantee::Kept } else { Guarantee::AllShown }),
+                    "is missing",
+                ),
+                (0, _) => continue,
+                (2.., _) => (Verdict::Broken(Guarantee::Once), "is there twice"),
+                _ if writer.attempts_run == 0 => (Verdict::Broken(Guarantee::Once), "was refused"),
+                _ if has_expired(writer, writer.ended_at, reader.began_at) => {
+                    match writer.has_met_clock_doubt || reader.has_met_clock_doubt {
+                        true => (Verdict::Exempt(Exemption::ClockInDoubt), "should have expired"),
+                        false => (Verdict::Broken(Guarantee::StaysDeleted), "should have expired"),
+                    }
+                }
+                (1, Some(remover)) => {
+                    let exempt = exemption(world, writer, remover).map(Verdict::Exempt);
+                    (exempt.unwrap_or(Verdict::Broken(Guarantee::StaysDeleted)), "has returned")
+                }
+                (1, None) => continue,
+            };
+            let when = if is_last { "in the end, " } else { "" };
+            found.push((
+                verdict,
+                format!("{when}n{} shows [{}]: {name} {what}", reader.node, read.names.join(", ")),
+            ));
+        }
+    }
+    found.into_iter().min_by_key(|(verdict, _)| *verdict)
+}
+
+fn has_expired(writer: &Client, written_at: Instant, now: Instant) -> bool {
+    matches!(writer.action, Action::PutFor(_, ttl) if written_at + Duration::from_secs(ttl.into()) <= now)
+}
+
+/// Returns whether the value of `writer` may have expired, or was removed by a write that is not lost itself.
+fn may_be_missing(actors: &[Client], writer: &Client, read: &Read) -> bool {
+    let Some(name) = writer.action.written() else { return true };
+    let stands = |remover: &Client| {
+        remover.action.written().is_some_and(|own| read.count(own) > 0)
+            || may_be_missing(actors, remover, read)
+    };
+    has_expired(writer, writer.began_at, read.at)
+        || actors.iter().any(|client| client.removes(name) && client.began_at <= read.at && stands(client))
+}
+
+/// An exemption needs proof from the stores: the client's repetition has caused a second dot, which the remover had not read.
+fn exemption(world: &World, writer: &Client, remover: &Client) -> Option<Exemption> {
+    let context = &remover.read.as_ref()?.context.0;
+    let executions: Vec<_> =
+        world.executions.iter().filter(|(_, write)| write.request == writer.id).collect();
+    if executions.len() > writer.attempts_run as usize {
+        return None;
+    }
+    if world.setting.story.datatype.is_some() {
+        let read = executions.iter().filter(|(dot, _)| context.contains(*dot)).count();
+        return (1..executions.len()).contains(&read).then_some(Exemption::RepeatedChange);
+    }
+    let attempt = |write: &Write| (0..writer.attempts_run).find(|at| writer.context(*at) == write.context);
+    let read = executions.iter().filter(|(dot, _)| context.contains(*dot));
+    let last_read = read.filter_map(|(_, write)| attempt(write)).max()?;
+    executions.iter().any(|(_, write)| attempt(write) > Some(last_read)).then_some(Exemption::LaterAttempt)
+}

@@ -1,0 +1,103 @@
+//! Defines what the clients do with one key.
+
+use std::fmt;
+use std::time::Duration;
+
+use cartwheel_core::bucket::Datatype;
+use cartwheel_core::flaw::Flaw;
+
+/// The increment with the n-th name adds 10 to the power of n. So the digits of a counter show how often each has counted.
+pub const INCREMENTS: [&str; 3] = ["1", "10", "100"];
+
+/// Each value, element and increment of a story has a name of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Get,
+    /// The put has no context.
+    Put(&'static str),
+    /// The put has no context, and the value lives for this many seconds.
+    PutFor(&'static str, u32),
+    Replace(&'static str),
+    Delete,
+    Increment(&'static str),
+    Add(&'static str),
+    Remove(&'static str),
+}
+
+impl Action {
+    pub fn reads_first(self) -> bool {
+        matches!(self, Self::Get | Self::Replace(_) | Self::Delete | Self::Remove(_))
+    }
+
+    pub fn written(self) -> Option<&'static str> {
+        match self {
+            Self::Put(name) | Self::PutFor(name, _) | Self::Replace(name) => Some(name),
+            Self::Increment(name) | Self::Add(name) => Some(name),
+            Self::Get | Self::Delete | Self::Remove(_) => None,
+        }
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Get => write!(f, "get"),
+            Self::Put(name) | Self::Replace(name) => write!(f, "put {name}"),
+            Self::PutFor(name, seconds) => write!(f, "put {name} for {seconds} s"),
+            Self::Delete => write!(f, "delete"),
+            Self::Increment(name) | Self::Add(name) => write!(f, "add {name}"),
+            Self::Remove(name) => write!(f, "remove {name}"),
+        }
+    }
+}
+
+/// Each action has a client of its own, which begins at the node with the given number.
+#[derive(Clone, Copy, Debug)]
+pub enum Line {
+    /// The action runs without deviations.
+    Given(u64, Action),
+    /// The action begins when all earlier ones have ended.
+    Then(u64, Action),
+    /// The action begins at the same moment as the one before.
+    Together(u64, Action),
+    /// The action begins as soon as the one before has ended, or has to wait.
+    Meanwhile(u64, Action),
+    Wait(Duration),
+    /// All faults end, except that of a clock.
+    Recover,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Story {
+    pub name: &'static str,
+    /// The homes of the key are n1, n2 and n3.
+    pub nodes: u64,
+    pub datatype: Option<Datatype>,
+    pub lines: &'static [Line],
+    pub has_numbered_attempts: bool,
+    /// A client repeats a write at the node that has reported a timeout, and not at the next one.
+    pub has_staying_clients: bool,
+    pub flaw: Option<Flaw>,
+}
+
+impl Story {
+    pub const fn new(name: &'static str, nodes: u64, lines: &'static [Line]) -> Self {
+        Self {
+            name,
+            nodes,
+            datatype: None,
+            lines,
+            has_numbered_attempts: true,
+            has_staying_clients: false,
+            flaw: None,
+        }
+    }
+
+    pub const fn of(self, datatype: Datatype) -> Self {
+        Self { datatype: Some(datatype), ..self }
+    }
+
+    pub fn has_expiry(&self) -> bool {
+        self.lines.iter().any(|line| matches!(line, Line::Then(_, Action::PutFor(..))))
+    }
+}
