@@ -3,15 +3,19 @@
 //!
 //! | bytes | content |
 //! |---|---|
-//! | 1 | format, 1 |
+//! | 1 | format, 1 or 2 |
 //! | 4 | crc32c of the format byte and the body, little-endian |
-//! | rest | body: the version vector in protobuf, entries in the order of their actors, and the time of the latest write in it |
+//! | rest | body: the version vector and the time of its latest write; in protobuf (1), or [packed] by store (2) |
 //!
 //! The checksum protects against accidents, such as truncated headers or typing errors. They are dangerous: a context that
 //! covers too much makes a put replace versions that its writer has never seen. The checksum does not protect against a
 //! malicious client.
 
+mod bits;
+mod packed;
+
 use bytes::Bytes;
+use cartwheel_core::membership::{Cluster, Feature};
 use cartwheel_core::version::{Context, VersionVector};
 use prost::Message as _;
 
@@ -19,13 +23,38 @@ use crate::error::{DecodeError, check_limit};
 use crate::limits::CONTEXT_BYTES_MAX;
 use crate::proto;
 
-const FORMAT: u8 = 1;
+const PLAIN: u8 = 1;
+const PACKED: u8 = 2;
 const HEADER_BYTES: usize = 5;
+/// A context with so many entries has about 1 KiB in format 1. Up to there it keeps that format, which every release reads.
+const PLAIN_ENTRIES_MAX: usize = 32;
 
-/// The same context always has the same encoding.
+/// The newest format of contexts that all members read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ContextFormat {
+    Plain,
+    Packed,
+}
+
+impl ContextFormat {
+    /// The cost grows with the number of members.
+    pub fn of(cluster: &Cluster) -> Self {
+        if cluster.has_feature(Feature::PackedContexts) { Self::Packed } else { Self::Plain }
+    }
+
+    /// The same context always has the same encoding.
+    pub fn encode(self, Context(vector): &Context) -> Bytes {
+        let (format, body) = match self {
+            Self::Packed if vector.entries().len() > PLAIN_ENTRIES_MAX => (PACKED, packed::encode(vector)),
+            _ => (PLAIN, proto::VersionVector::from(vector).encode_to_vec()),
+        };
+        [&[format][..], &checksum(format, &body).to_le_bytes(), &body].concat().into()
+    }
+}
+
+/// Encodes a context so that every release reads it.
 pub fn encode_context(context: &Context) -> Bytes {
-    let body = proto::VersionVector::from(&context.0).encode_to_vec();
-    [&[FORMAT][..], &checksum(&body).to_le_bytes(), &body].concat().into()
+    ContextFormat::Plain.encode(context)
 }
 
 /// # Errors
@@ -35,20 +64,23 @@ pub fn encode_context(context: &Context) -> Bytes {
 pub fn decode_context(bytes: &[u8]) -> Result<Context, DecodeError> {
     check_limit("bytes of a context", bytes.len(), CONTEXT_BYTES_MAX)?;
     if let Some(&found) = bytes.first()
-        && found != FORMAT
+        && !matches!(found, PLAIN | PACKED)
     {
-        return Err(DecodeError::ContextFormat { found, known: FORMAT });
+        return Err(DecodeError::ContextFormat { found, known: PACKED });
     }
     let Some((header, body)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
         return Err(DecodeError::ContextShort { len: bytes.len() });
     };
-    let [_, crc @ ..] = *header;
-    if u32::from_le_bytes(crc) != checksum(body) {
+    let [format, crc @ ..] = *header;
+    if u32::from_le_bytes(crc) != checksum(format, body) {
         return Err(DecodeError::ContextChecksum);
+    }
+    if format == PACKED {
+        return packed::decode(body).map(Context);
     }
     VersionVector::try_from(proto::VersionVector::decode(body)?).map(Context)
 }
 
-fn checksum(body: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&[FORMAT]), body)
+fn checksum(format: u8, body: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(&[format]), body)
 }

@@ -30,7 +30,7 @@ mod record;
 mod split_message;
 
 pub use cluster::{decode_cluster, encode_cluster};
-pub use context::{decode_context, encode_context};
+pub use context::{ContextFormat, decode_context, encode_context};
 pub use datatype::{decode_data_type, encode_data_type};
 pub use error::{DecodeError, EncodeError};
 pub use index::{decode_index_key, encode_index_key, index_key_fits, index_prefix};

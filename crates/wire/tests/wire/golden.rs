@@ -109,6 +109,25 @@ fn a_context() {
 }
 
 #[test]
+fn a_packed_context() {
+    let of_boot =
+        |boot| Dot { actor: Actor { boot, sequence: boot << 42, ..dot(1, 1).actor }, counter: boot };
+    let vector: VersionVector = (1..=32).map(of_boot).chain([dot(2, 300)]).collect();
+    let context = Context(vector.with_latest(WallTime(1_700_000_000_000_000)));
+    let bytes = cartwheel_wire::ContextFormat::Packed.encode(&context);
+    assert_eq!(
+        hex(&bytes),
+        "0202012f6000401e18240a06000100000000000000bc0a0000000000000401501c0000000080301c0000000000511c000000\
+         0080711c0000000000921c0000000080b21c0000000000d31c0000000080f31c0000000000141d0000000080341d00000000\
+         00551d0000000080751d0000000000961d0000000080b61d0000000000d71d0000000080f71d0000000000181e0000000080\
+         381e0000000000591e0000000080791e00000000009a1e0000000080ba1e0000000000db1e0000000080fb1e00000000001c\
+         1f00000000803c1f00000000005d1f00000000807d1f00000000009e1f0000000080be1f0000000000df1f0000000080ff2f\
+         0000000000402000000000000000c0ab000000000000300420f900000000004096"
+    );
+    assert_eq!(decode_context(&bytes), Ok(context));
+}
+
+#[test]
 fn replica_messages() {
     let op = OpId(5);
     assert_message(

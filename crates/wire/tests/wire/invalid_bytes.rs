@@ -88,8 +88,8 @@ fn invalid_contexts_are_refused_with_specific_errors() {
     assert_eq!(decode_context(&bytes[..4]), Err(DecodeError::ContextShort { len: 4 }));
     assert_eq!(decode_context(&bytes[..9]), Err(DecodeError::ContextChecksum));
     let mut newer = bytes.to_vec();
-    newer[0] = 2;
-    assert_eq!(decode_context(&newer), Err(DecodeError::ContextFormat { found: 2, known: 1 }));
+    newer[0] = 3;
+    assert_eq!(decode_context(&newer), Err(DecodeError::ContextFormat { found: 3, known: 2 }));
 }
 
 #[test]

@@ -3,4 +3,5 @@ mod evolution;
 mod golden;
 mod invalid_bytes;
 mod limits;
+mod packed_contexts;
 mod round_trip;

@@ -1,0 +1,78 @@
+//! Defines the body of a context of format 2, which names each store only once.
+//!
+//! The body is a string of [bits](super::bits). It begins with the time of the latest write, in 64 bits. Then each store has:
+//!
+//! | bits | content |
+//! |---|---|
+//! | 64 and 64 | the node and the store |
+//! | variable | the number of entries |
+//! | 3 times 6 | the usual widths of the three numbers of an entry, less [`WIDTHS_MIN`] |
+//! | variable | for each entry: its boot less that of the entry before, its sequence, and its counter |
+//!
+//! With whole bytes for each number, the longest context of a busy key would not fit into a head of 4 KiB.
+
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Dot, VersionVector};
+
+use super::bits::{BitReader, BitWriter, width_of};
+use crate::error::DecodeError;
+use crate::proto;
+
+/// A sequence has 48 random bits anyway. So every entry takes more than six bytes, and a short context cannot take much memory.
+const WIDTHS_MIN: [u32; 3] = [0, 47, 0];
+const WIDTH_BITS: u32 = 6;
+const USUAL_COUNT_WIDTH: u32 = 4;
+
+pub fn encode(vector: &VersionVector) -> Vec<u8> {
+    let mut out = BitWriter::default();
+    out.fixed(vector.latest().0, 64);
+    let store_of = |dot: &Dot| [dot.actor.node.0, dot.actor.store.0];
+    for dots in vector.entries().chunk_by(|a, b| store_of(a) == store_of(b)) {
+        store_of(&dots[0]).into_iter().for_each(|id| out.fixed(id, 64));
+        out.variable(dots.len() as u64, USUAL_COUNT_WIDTH);
+        let mut boot = 0;
+        let numbers = |&Dot { actor, counter }| {
+            [actor.boot - std::mem::replace(&mut boot, actor.boot), actor.sequence, counter]
+        };
+        let entries: Vec<[u64; 3]> = dots.iter().map(numbers).collect();
+        let widths = [0, 1, 2].map(|column| median_width(&entries, column).clamp(WIDTHS_MIN[column], 63));
+        for (width, min) in widths.into_iter().zip(WIDTHS_MIN) {
+            out.fixed((width - min).into(), WIDTH_BITS);
+        }
+        for (number, width) in entries.into_iter().flat_map(|entry| entry.into_iter().zip(widths)) {
+            out.variable(number, width);
+        }
+    }
+    out.finish()
+}
+
+fn median_width(entries: &[[u64; 3]], column: usize) -> u32 {
+    let mut widths: Vec<u32> = entries.iter().map(|entry| width_of(entry[column])).collect();
+    *widths.select_nth_unstable(entries.len() / 2).1
+}
+
+pub fn decode(body: &[u8]) -> Result<VersionVector, DecodeError> {
+    let mut bits = BitReader::new(body);
+    let latest = WallTime(bits.fixed(64)?);
+    let mut dots = Vec::new();
+    while !bits.is_at_end() {
+        let (node, store) = (bits.fixed(64)?, bits.fixed(64)?);
+        let count = bits.variable(USUAL_COUNT_WIDTH)?;
+        let mut widths = WIDTHS_MIN;
+        for width in &mut widths {
+            *width += bits.fixed(WIDTH_BITS)? as u32;
+        }
+        let mut boot = 0_u64;
+        for _ in 0..count {
+            let step = bits.variable(widths[0])?;
+            boot = boot
+                .checked_add(step)
+                .ok_or(DecodeError::OutOfRange { field: "boot of a dot", got: step })?;
+            let (sequence, counter) = (bits.variable(widths[1])?, bits.variable(widths[2])?);
+            dots.push(Dot::try_from(proto::Dot { node, store, boot, sequence, counter })?);
+        }
+    }
+    // In a sorted vector, each insertion is an append.
+    dots.sort_unstable();
+    Ok(VersionVector::from_iter(dots).with_latest(latest))
+}

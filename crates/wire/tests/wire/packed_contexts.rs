@@ -1,0 +1,87 @@
+//! Tests contexts of format 2.
+
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Dot, VersionVector};
+use cartwheel_wire::ContextFormat::{Packed, Plain};
+use cartwheel_wire::{DecodeError, decode_context};
+
+fn dot(store: u64, boot: u64, sequence: u64, counter: u64) -> Dot {
+    Dot { actor: Actor { node: NodeId(store / 2), store: StoreId(store), boot, sequence }, counter }
+}
+
+/// Each entry is a store, three numbers, and how much narrower these become.
+type Entries = Vec<(u8, u64, u64, u64, u8)>;
+
+/// Returns a context that is long enough to be packed.
+fn long(entries: Entries) -> Context {
+    let drawn = entries.into_iter().map(|(store, boot, sequence, counter, shift)| {
+        let [boot, sequence, counter] = [boot, sequence, counter].map(|number| number >> (shift % 64));
+        dot(u64::from(store % 6), boot, sequence, counter.clamp(1, Dot::COUNTER_MAX))
+    });
+    Context(drawn.chain((0..33).map(|boot| dot(9, boot, 7, 1))).collect())
+}
+
+fn with_checksum(body: &[u8]) -> Vec<u8> {
+    [&[2][..], &crc32c::crc32c(&[&[2], body].concat()).to_le_bytes(), body].concat()
+}
+
+cartwheel_laws::laws! {
+    fn both_formats_keep_the_entries_and_the_time(entries: Entries, latest: u64) -> bool {
+        let context = Context(long(entries).0.with_latest(WallTime(latest)));
+        [(Plain, 1), (Packed, 2)].into_iter().all(|(format, first)| {
+            let bytes = format.encode(&context);
+            bytes[0] == first && decode_context(&bytes).is_ok_and(|it| it == context && it.0.latest().0 == latest)
+        })
+    }
+
+    fn a_short_context_keeps_its_bytes(entries: Entries, count: usize) -> bool {
+        let context = Context(long(entries).0.entries()[..count % 33].iter().copied().collect());
+        Packed.encode(&context) == Plain.encode(&context)
+    }
+
+    fn a_cut_or_changed_context_is_refused(entries: Entries, at: usize, flip: u8) -> bool {
+        let mut bytes = Packed.encode(&long(entries)).to_vec();
+        let at = at % bytes.len();
+        bytes[at] ^= flip.max(1);
+        decode_context(&bytes).is_err() && decode_context(&bytes[..at]).is_err()
+    }
+
+    fn any_body_is_refused_or_has_six_bytes_for_each_entry(entries: Entries, flips: Vec<(usize, u8)>) -> bool {
+        let body = Packed.encode(&long(entries)).slice(5..);
+        flips.into_iter().all(|(at, flip)| {
+            let mut changed = body.to_vec();
+            changed[at % body.len()] ^= flip;
+            !decode_context(&with_checksum(&changed)).is_ok_and(|it| 6 * it.0.entries().len() > body.len())
+        })
+    }
+}
+
+#[test]
+fn impossible_numbers_are_refused() {
+    let with_counter = |counter| {
+        let mut context = long(Vec::new());
+        context.0.insert(dot(1, 1, 1, counter));
+        decode_context(&Packed.encode(&context))
+    };
+    assert_eq!(with_counter(0), Err(DecodeError::ZeroCounter));
+    assert!(matches!(with_counter(Dot::COUNTER_MAX + 1), Err(DecodeError::OutOfRange { .. })));
+    assert!(matches!(decode_context(&with_checksum(&[0; 40])), Err(DecodeError::TooMany { max: 64, .. })));
+}
+
+/// A key has 256 actors at most, one more for its last write, and attempt entries in the room that remains.
+#[test]
+fn the_longest_contexts_leave_400_bytes_of_a_head_of_4096() {
+    let random = |seed: u64| seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    for (stores, writes_per_boot) in [(5, 1_000_000), (20, 1_000), (30, 10)] {
+        for actors in [1_u64, 100, 192, 257] {
+            let real = (0..actors)
+                .map(|at| dot(2 + at % stores, 500 + at / stores, random(at) >> 16, writes_per_boot));
+            let attempts =
+                (0..32.max((257 - actors) / 2)).map(|at| dot(0, 100_000 + at, random(at), 1 + at % 3));
+            let context = Context(VersionVector::from_iter(real.chain(attempts)));
+            let base64 = Packed.encode(&context).len().div_ceil(3) * 4;
+            assert!(base64 + 400 <= 4_096, "{base64} bytes for {actors} actors of {stores} stores");
+        }
+    }
+}
