@@ -198,6 +198,7 @@ impl<'a> Simulator<'a> {
             Event::Synced { node, start } => self.on_synced(node, start),
             Event::CancelUpdate { node, start, ticket } => self.cancel_update(node, start, ticket),
             Event::Timer { node, start } => self.on_timer(node, start),
+            Event::Clock { node, start, event } => self.on_clock_event(node, start, event),
             Event::Request { node, request } => self.on_request(node, *request),
             Event::Response { call, result } => self.on_response(call, result),
             Event::Application(input) => self.run_application(*input),

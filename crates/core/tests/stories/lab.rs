@@ -17,8 +17,8 @@ use cartwheel_core::storage::{StorageCompletion, StorageError, Ticket};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{
-    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, Config, Event,
-    Input, Key, Node, Outbox, Output, Quorum, ReadOptions, Status, WriteOptions,
+    AdminOp, AdminRequest, Answer, Boot, ClientError, ClientOp, ClientReply, ClientRequest, ClockReading,
+    Config, Event, Input, Key, Node, NodeInput, Outbox, Output, Quorum, ReadOptions, Status, WriteOptions,
 };
 
 const PARTITIONS: u32 = 64;
@@ -66,6 +66,10 @@ pub struct TestCluster {
     /// These two are settings of nodes that start from now on.
     pub fallbacks_fill_reads: bool,
     pub announces_features: bool,
+    /// Nodes that start with `None` neither sweep nor compare clocks.
+    pub expiry_interval: Option<Duration>,
+    /// The wall clocks of these nodes are ahead by so much.
+    pub clock_leads: BTreeMap<u64, Duration>,
     /// Nodes whose outgoing messages are dropped.
     pub silent: BTreeSet<u64>,
     /// Everything that happened, with one line for each event. Messages for anti-entropy, membership and failure
@@ -153,6 +157,8 @@ impl TestCluster {
             digest_reply_bytes_min: Some(1_000),
             fallbacks_fill_reads: true,
             announces_features: true,
+            expiry_interval: None,
+            clock_leads: BTreeMap::new(),
             silent: BTreeSet::new(),
             log: Vec::new(),
         };
@@ -216,6 +222,7 @@ impl TestCluster {
             siblings_bytes_max: self.siblings_bytes_max,
             data_type_bytes_max: self.data_type_bytes_max,
             digest_reply_bytes_min: self.digest_reply_bytes_min,
+            expiry_interval: self.expiry_interval,
             contact: Contact { address: self.address.into(), ..Contact::default() },
             ..Config::new(NodeId(node), self.founding_ring.clone())
         };
@@ -231,7 +238,7 @@ impl TestCluster {
         let mut config = cartwheel_core::NodeConfig::from(config);
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
         config.announces_features = self.announces_features;
-        let started = Node::start(config, boot, self.clock(), &mut outbox);
+        let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);
         self.carry_out(node, &mut outbox);
     }
@@ -320,8 +327,18 @@ impl TestCluster {
         self.disks.keys().map(show).collect()
     }
 
-    fn clock(&self) -> Now {
-        Now { monotonic: self.now, wall: WallTime(self.now.0 / 1_000) }
+    fn clock(&self, node: u64) -> Now {
+        let lead = self.clock_leads.get(&node).copied().unwrap_or_default();
+        Now { monotonic: self.now, wall: WallTime((self.now + lead).0 / 1_000) }
+    }
+
+    /// Tells `node` the time of all other nodes.
+    pub fn read_clocks(&mut self, node: u64) {
+        for peer in (1..=self.nodes.len() as u64).filter(|peer| *peer != node) {
+            let reading = ClockReading::new(NodeId(peer), self.clock(node), self.clock(peer).wall);
+            self.handle(node, NodeInput::Clock(reading));
+        }
+        self.advance(Duration::ZERO);
     }
 
     pub fn put(&mut self, node: u64, value: &'static str, context: Context) -> CallId {
@@ -513,10 +530,10 @@ impl TestCluster {
         }
     }
 
-    fn handle(&mut self, node: u64, input: Input) {
+    fn handle(&mut self, node: u64, input: impl Into<NodeInput>) {
         let mut outbox = Outbox::new();
-        let now = self.clock();
-        self.nodes.get_mut(&node).unwrap().handle(now, input, &mut outbox);
+        let now = self.clock(node);
+        self.nodes.get_mut(&node).unwrap().handle_input(now, input.into(), &mut outbox);
         self.nodes[&node].check_invariants();
         self.carry_out(node, &mut outbox);
     }

@@ -10,7 +10,8 @@ use cartwheel_sim::swarm;
 
 use crate::simulated::{RecordedRun, UNLIMITED, record_simulation};
 
-const SEEDS: std::ops::Range<u64> = 1..5;
+/// In the last of these, values expire, so the nodes get readings of clocks.
+const SEEDS: [u64; 5] = [1, 2, 3, 4, 7];
 
 fn execute_again(boot: &BootRecording) -> Outcome {
     re_execute(boot, None, &mut |_| ControlFlow::Continue(())).0

@@ -13,6 +13,7 @@ use super::clients::application::AppInput;
 use super::faults::FaultEnd;
 use super::faults::copy_processes::CopyEvent;
 use super::faults::fault_log::Origin;
+use super::nodes::clock_readings::ClockEvent;
 use super::streams::{Draws, Streams};
 use crate::node_index::NodeIndex;
 use crate::scenario::{Fault, Scenario};
@@ -40,6 +41,7 @@ pub(crate) enum Event {
     Synced { node: NodeIndex, start: u32 },
     CancelUpdate { node: NodeIndex, start: u32, ticket: Ticket },
     Timer { node: NodeIndex, start: u32 },
+    Clock { node: NodeIndex, start: u32, event: ClockEvent },
     Request { node: NodeIndex, request: Box<ClientRequest> },
     Response { call: CallId, result: Option<Result<Answer, ClientError>> },
     Visit { client: usize },

@@ -124,6 +124,18 @@ impl Network {
         [Some(first), is_doubled.then_some(second.saturating_mul(slowness))].into_iter().flatten()
     }
 
+    /// Returns the delay of a question for the time, or of its answer. `None`: the link is cut.
+    pub fn inquiry_delay(&mut self, now_ns: u64, (from, to): (NodeIndex, NodeIndex)) -> Option<u64> {
+        let faults = self.faults.get(&(from, to)).map_or(&[][..], Vec::as_slice);
+        let place = EventPlace::Link { from, to, kind: u8::MAX };
+        let mut draws = self.event_seeds.seed(now_ns, place, Subject::NONE).draws();
+        let distance = self.sites.between_nodes(from.position(), to.position());
+        let latency = self.spec.latency.sample_with(distance, &mut draws);
+        let slowness = faults.iter().map(|fault| fault.slowness()).max().unwrap_or(1);
+        let late_by: u64 = faults.iter().map(|fault| fault.lateness(draws.unit())).sum();
+        (!faults.contains(&LinkFault::Cut)).then(|| latency.saturating_mul(slowness).saturating_add(late_by))
+    }
+
     fn latency_of(&self, message: &Message) -> &Latency {
         let Message::Replica(message) = message else { return &self.spec.latency };
         let [write, ack, read, response] = &self.wars;

@@ -1,6 +1,7 @@
 //! Holds the processes of all nodes, and answers questions about them as a cluster.
 
 pub(super) mod clock;
+pub(super) mod clock_readings;
 mod device;
 pub(super) mod disk;
 pub(super) mod disk_errors;
@@ -151,9 +152,10 @@ impl Nodes {
         let of_disk =
             |node, op| process(node).paused_until_ns.max(process(node).disk_errors.stalled_until(op));
         let until = match event {
-            Event::Deliver { to: node, .. } | Event::Timer { node, .. } | Event::Request { node, .. } => {
-                process(node).paused_until_ns
-            }
+            Event::Deliver { to: node, .. }
+            | Event::Timer { node, .. }
+            | Event::Clock { node, .. }
+            | Event::Request { node, .. } => process(node).paused_until_ns,
             Event::Storage { node, request, .. } => of_disk(node, Some(&request.op)),
             Event::Synced { node, .. } => of_disk(node, None),
             _ => return None,

@@ -255,7 +255,6 @@ impl Oracle {
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, input: &Input) {
         self.node_outages.on_input(snapshot, node);
         self.facts.on_input(snapshot, node, input);
-        self.expiry.on_input(snapshot, node);
         let node = node.id();
         self.is_serving_peer = false;
         match input {

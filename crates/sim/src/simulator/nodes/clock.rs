@@ -30,6 +30,11 @@ impl Clock {
         Now { monotonic: Instant(local + 1_000_000_000), wall: WallTime(u64::try_from(wall).unwrap_or(0)) }
     }
 
+    /// Returns the wall clock minus the true time of the run, in microseconds.
+    pub fn lead_us(&self, true_ns: u64) -> i64 {
+        self.read(true_ns).wall.0 as i64 - (true_ns / 1_000) as i64
+    }
+
     /// Returns the first true time at which the monotonic clock shows `instant` or more.
     pub fn true_time_of(&self, instant: Instant) -> u64 {
         let local = instant.0.saturating_sub(1_000_000_000);

@@ -31,10 +31,10 @@ impl Simulator<'_> {
             }
             self.inform(|oracle, snapshot| oracle.on_store_renewed(snapshot, node));
         }
+        self.nodes[node].config.compares_clocks = self.compares_clocks();
         let seed = self.nodes.streams.seed(Component::Boot { node: node.index(), at_ns: self.agenda.now() });
         let process = &mut self.nodes[node];
         let boot = process.disk.next_boot(seed);
-        process.config.compares_clocks = false;
         process.reset_for_start(self.agenda.now());
         let start =
             NodeStart { store: boot.store, boot: boot.number, continuous_since: boot.continuous_since };
@@ -54,6 +54,9 @@ impl Simulator<'_> {
             next: core.next_timeout(),
         });
         process.node = Some(core);
+        if process.config.compares_clocks {
+            self.begin_clock_readings(node);
+        }
         self.nodes.update_ring(self.agenda.now(), node);
         self.execute_outputs(node, &mut outbox);
         let commits = self.nodes[node].disk.log.written();
@@ -123,6 +126,10 @@ impl Simulator<'_> {
                 outputs: outbox.outputs(),
                 next: core.next_timeout(),
             });
+        }
+        if process.config.compares_clocks {
+            self.follow_clock_jumps(node);
+            self.inform(|oracle, snapshot| oracle.expiry.on_step(snapshot, node, outbox.outputs()));
         }
         self.execute_outputs(node, &mut outbox);
         self.nodes.outbox = outbox;

@@ -11,6 +11,7 @@ use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, Node, NodeConfig, RepairMechanisms, Status};
 
 use super::clock::Clock;
+use super::clock_readings::PeerClocks;
 use super::device::Device;
 use super::disk::{Disk, Limits};
 use super::disk_errors::DiskErrors;
@@ -29,6 +30,7 @@ pub(crate) struct Process {
     pub exists: bool,
     pub disk: Disk,
     pub clock: Clock,
+    pub peer_clocks: PeerClocks,
     pub(super) store_ids: Stream,
     pub started_ns: u64,
     pub paused_until_ns: u64,
@@ -78,6 +80,7 @@ impl Process {
                 suspended_ns: 0,
                 tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
             },
+            peer_clocks: PeerClocks::default(),
             store_ids,
             started_ns: 0,
             paused_until_ns: 0,
@@ -132,6 +135,7 @@ impl Process {
 
     pub(super) fn reset_for_start(&mut self, now_ns: u64) {
         self.starts += 1;
+        self.peer_clocks = PeerClocks::default();
         self.queued_updates.clear();
         self.device = Device::default();
         self.disk_free_at = 0;

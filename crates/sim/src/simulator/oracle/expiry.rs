@@ -1,18 +1,23 @@
 //! Checks the promise `Expires`: a value goes when its time to live is up, neither earlier nor later than the clocks explain,
 //! and it stays gone.
 //!
-//! One clock sets the time of the expiry, and another one may find that it has come. So the error is at most the *spread*: the
-//! most that a clock has been ahead of the true time so far, plus the most that one has been behind.
+//! One node sets the time of the expiry, and another one may find that it has come. Each may be as wrong as the majority of the
+//! clocks that it was able to read. A minority of wrong clocks excuses nothing while a node can read the others. A node that
+//! has not read a majority has no excuse for a tombstone.
+
+mod clock_errors;
 
 use std::collections::BTreeSet;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::message::Message;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version};
-use cartwheel_core::{ClientOp, ClientRequest, Key};
+use cartwheel_core::{ClientOp, ClientRequest, Key, Output};
 
+use self::clock_errors::{ClockErrors, Leads};
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
@@ -24,9 +29,13 @@ const SECOND_NS: u64 = 1_000_000_000;
 pub struct ExpiryOracle {
     /// `None`: nothing expires in this scenario, and the oracle does nothing.
     bucket_ttl: Option<u32>,
-    /// The least and the most by which a wall clock has been beyond the true time of the run, in microseconds.
-    leads_us: Option<(i64, i64)>,
-    /// No clock has shown a later time.
+    /// The times of all writes so far lie within these limits. The same holds for listings, and for tombstones.
+    of_writes: Option<Leads>,
+    of_listings: Option<Leads>,
+    of_tombstones: Option<Leads>,
+    /// These are the limits for the responses of the present step.
+    of_responses: Option<Leads>,
+    /// No node had a reason to assume a later time.
     pub latest_wall: WallTime,
     lives: Lookup<WriteId, Life>,
     /// The writes that a disk or a response has shown as expired.
@@ -45,30 +54,62 @@ struct Life {
     must_expire: bool,
 }
 
+impl Life {
+    fn describe(&self, error_ns: u64) -> String {
+        let [began, ttl, error] = [self.began_ns, self.ttl_ns, error_ns].map(seconds);
+        format!("it arrived at {began} with {ttl} to live, and the clocks explain an error of {error}")
+    }
+}
+
+/// Returns the most by which a time within `ahead` can lead one within `behind`.
+fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
+    let gap_us = behind.zip(ahead).map_or(0, |(behind, ahead)| ahead.most - behind.least);
+    // Wall clocks leave out the nanoseconds.
+    (u64::try_from(gap_us).unwrap_or(0) + 1) * 1_000
+}
+
 impl ExpiryOracle {
     pub fn new(scenario: &Scenario) -> Self {
         Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
     }
 
-    /// Call this whenever `node` is about to read its clock.
-    pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
-        if self.bucket_ttl.is_some() {
-            let wall = snapshot.processes[node.position()].clock.read(snapshot.at_ns).wall;
-            let lead = wall.0 as i64 - (snapshot.at_ns / 1_000) as i64;
-            let (least, most) = self.leads_us.unwrap_or((lead, lead));
-            (self.leads_us, self.latest_wall) =
-                (Some((least.min(lead), most.max(lead))), self.latest_wall.max(wall));
+    /// Call this when `node` has handled an input, before its outputs are executed.
+    pub fn on_step(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, outputs: &[Output]) {
+        let is_gossip = |output: &Output| {
+            matches!(output, Output::Send { message: Message::Swim(_) | Message::Membership(_), .. })
+        };
+        if self.bucket_ttl.is_none() || outputs.iter().all(is_gossip) {
+            return;
+        }
+        let (process, at_ns) = (&snapshot.processes[node.position()], snapshot.at_ns);
+        let (Some(status), Some(errors)) = (process.status(), ClockErrors::of(process, at_ns)) else {
+            return;
+        };
+        let now = process.clock.read(at_ns);
+        // After its start, a node must give its peers the time to answer.
+        let has_waited = now.monotonic
+            >= process.clock.read(process.started_ns).monotonic + process.config.replica_timeout;
+        self.of_responses = (errors.has_majority || has_waited).then_some(errors.of_reads);
+        if errors.has_majority {
+            errors.of_reads.add_to(&mut self.of_tombstones);
+            self.note_time(at_ns, errors.of_reads);
+        }
+        // A node that says that it begins no requests needs no excuse for any.
+        let takes_part = status.serves() || process.takes_part(at_ns);
+        if self.of_responses.is_some() && takes_part && !status.awaits_clocks(now) {
+            errors.of_reads.add_to(&mut self.of_listings);
+            errors.of_writes.add_to(&mut self.of_writes);
+            self.note_time(at_ns, errors.of_writes);
         }
     }
 
-    /// Returns the earliest time that a clock may have shown since `since_ns`.
-    pub fn earliest_wall(&self, since_ns: u64) -> WallTime {
-        WallTime((since_ns / 1_000).saturating_add_signed(self.leads_us.map_or(0, |(least, _)| least)))
+    fn note_time(&mut self, at_ns: u64, leads: Leads) {
+        self.latest_wall = self.latest_wall.max(WallTime((at_ns / 1_000).saturating_add_signed(leads.most)));
     }
 
-    fn spread_ns(&self) -> u64 {
-        // Wall clocks leave out the nanoseconds.
-        self.leads_us.map_or(0, |(least, most)| (most.abs_diff(least) + 1) * 1_000)
+    /// Returns the earliest time that a listing may have used since `since_ns`.
+    pub fn earliest_wall(&self, since_ns: u64) -> WallTime {
+        WallTime((since_ns / 1_000).saturating_add_signed(self.of_listings.map_or(0, |leads| leads.least)))
     }
 
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
@@ -110,7 +151,12 @@ impl ExpiryOracle {
         };
         for version in after.versions() {
             if version.has_expired() {
-                self.check_expired((snapshot, node), version, findings);
+                self.check_expired(
+                    (snapshot, node),
+                    version,
+                    gap_ns(self.of_writes, self.of_tombstones),
+                    findings,
+                );
             } else if had_expired(version) {
                 findings.add(Promise::Expires, || {
                     let (dot, at) = (version.dot, seconds(snapshot.at_ns));
@@ -129,19 +175,22 @@ impl ExpiryOracle {
     ) {
         for version in state.versions().iter().filter(|_| self.bucket_ttl.is_some()).collect::<Vec<_>>() {
             if version.has_expired() {
-                self.check_expired((snapshot, node), version, findings);
+                let early_ns =
+                    gap_ns(self.of_writes, self.of_tombstones).max(gap_ns(self.of_writes, self.of_responses));
+                self.check_expired((snapshot, node), version, early_ns, findings);
                 continue;
             }
             let Some(write) = snapshot.truth.of_version(version) else { continue };
             let Some(life) = self.lives.get(&write).filter(|_| version.expiry != Expiry::NEVER) else {
                 continue;
             };
-            if snapshot.at_ns > life.stored_ns + life.ttl_ns + self.spread_ns() {
+            let late_ns = gap_ns(self.of_responses, self.of_writes);
+            if snapshot.at_ns > life.stored_ns + life.ttl_ns + late_ns {
                 findings.add(Promise::Expires, || {
                     format!(
                         "{node} still returns {write} at {}: {}",
                         seconds(snapshot.at_ns),
-                        self.describe(life)
+                        life.describe(late_ns)
                     )
                 });
             }
@@ -152,31 +201,26 @@ impl ExpiryOracle {
         &mut self,
         (snapshot, node): (&ClusterSnapshot<'_>, NodeId),
         version: &Version,
+        early_ns: u64,
         findings: &mut Findings,
     ) {
-        let Some(write) = snapshot.truth.of_version(version).filter(|write| self.expired.insert(*write))
-        else {
-            return;
-        };
-        self.expired_count += 1;
-        findings.count(Promise::Expires, 1);
+        let Some(write) = snapshot.truth.of_version(version) else { return };
+        if self.expired.insert(write) {
+            self.expired_count += 1;
+            findings.count(Promise::Expires, 1);
+        }
         let at = seconds(snapshot.at_ns);
         match self.lives.get(&write).filter(|life| life.ttl_ns > 0) {
             None => findings.add(Promise::Expires, || {
                 format!("{write} expired on {node} at {at}, but had no time to live")
             }),
-            Some(life) if snapshot.at_ns + self.spread_ns() < life.began_ns + life.ttl_ns => {
+            Some(life) if snapshot.at_ns + early_ns < life.began_ns + life.ttl_ns => {
                 findings.add(Promise::Expires, || {
-                    format!("{write} expired on {node} at {at} already: {}", self.describe(life))
+                    format!("{write} expired on {node} at {at} already: {}", life.describe(early_ns))
                 });
             }
             Some(_) => {}
         }
-    }
-
-    fn describe(&self, life: &Life) -> String {
-        let [began, ttl, spread] = [life.began_ns, life.ttl_ns, self.spread_ns()].map(seconds);
-        format!("it arrived at {began} with {ttl} to live, and the clocks were at most {spread} apart")
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {

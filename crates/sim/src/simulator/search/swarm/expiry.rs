@@ -1,11 +1,11 @@
 //! Draws buckets and writes with a time to live.
 
 use super::pick;
-use crate::scenario::{ClockSpec, ExpirySpec, KindSpec, ListingSpec, Probability, Scenario, Span};
+use crate::scenario::{ClockSpec, ExpirySpec, Fault, KindSpec, ListingSpec, Probability, Scenario, Span};
 use crate::simulator::streams::Stream;
 
 /// In one seed of six with plain values, these expire. In half of these seeds the clocks are exact, so that no error excuses a
-/// value that goes early or late.
+/// value that goes early or late. Independently of that, one clock is a day off in half of them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
         return;
@@ -27,5 +27,22 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
     if let Some(nemesis) = &mut scenario.nemesis {
         nemesis.clock_jump = if has_exact_clocks { 0 } else { pick(stream, &[0, 1, 3]) };
+    }
+    if stream.below(2) == 0 {
+        draw_wrong_clock(stream, scenario);
+    }
+}
+
+/// The clock is wrong from the beginning or from some moment on, and may be put right later.
+fn draw_wrong_clock(stream: &mut Stream, scenario: &mut Scenario) {
+    const DAY_MS: i64 = 86_400_000;
+    let node = stream.between(1, scenario.cluster.nodes.into()) as u32;
+    let by_ms = pick(stream, &[DAY_MS, -DAY_MS]);
+    let last_ms = scenario.duration.ns() / 1_000_000 - 1;
+    let from_ms = if stream.below(3) == 0 { 0 } else { stream.between(0, last_ms) };
+    scenario.fault.push(Fault::ClockJump { at: Span::from_ms(from_ms), node, by_ms });
+    if stream.below(2) == 0 {
+        let at = Span::from_ms(stream.between(from_ms, last_ms));
+        scenario.fault.push(Fault::ClockJump { at, node, by_ms: -by_ms });
     }
 }

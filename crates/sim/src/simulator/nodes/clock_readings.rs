@@ -1,0 +1,116 @@
+//! Lets each node read the clocks of its peers, as a real node does over connections of their own.
+//!
+//! A reading needs a peer that runs, and both links. Single messages are not lost, because TCP would send them again.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::{ClockReading, NodeInput};
+
+use super::clock::Clock;
+use crate::node_index::NodeIndex;
+use crate::scenario::Fault;
+use crate::simulator::Simulator;
+use crate::simulator::agenda::Event;
+
+/// A node looks this often for peers that it has to ask.
+const ROUND_NS: u64 = 500_000_000;
+
+#[derive(Debug)]
+pub(crate) enum ClockEvent {
+    Round,
+    /// The peer has started, and has connected to the node.
+    Call(NodeIndex),
+    Answer(Box<ClockReading>, Box<Measurement>),
+}
+
+/// The true circumstances of a reading.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Measurement {
+    pub asked_ns: u64,
+    pub arrived_ns: u64,
+    /// Both clocks are those at the time of the question.
+    pub own: Clock,
+    pub peer: Clock,
+}
+
+/// What a process has measured since its start.
+#[derive(Debug, Default)]
+pub(crate) struct PeerClocks {
+    pub last: BTreeMap<NodeIndex, Measurement>,
+    /// A peer without an entry is asked in the next round.
+    due_ns: BTreeMap<NodeIndex, u64>,
+    jumps: u64,
+}
+
+impl Simulator<'_> {
+    /// Readings take time, so runs do without them if nothing can expire. An application can give its writes a time to live
+    /// in any scenario, and gets them if clocks can be wrong.
+    pub(super) fn compares_clocks(&self) -> bool {
+        let scenario = self.scenario;
+        let has_wrong_clocks = || {
+            !scenario.clock.offset_max.is_zero()
+                || scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0)
+                || scenario.all_faults().any(|fault| matches!(fault, Fault::ClockJump { .. }))
+        };
+        scenario.expiry.is_some() || (self.host.is_some() && has_wrong_clocks())
+    }
+
+    pub(super) fn begin_clock_readings(&mut self, started: NodeIndex) {
+        for (process, node) in self.nodes.indexed().filter(|(process, _)| process.node.is_some()) {
+            let event = if node == started { ClockEvent::Round } else { ClockEvent::Call(started) };
+            self.agenda.schedule(0, Event::Clock { node, start: process.starts, event });
+        }
+    }
+
+    pub fn on_clock_event(&mut self, node: NodeIndex, start: u32, event: ClockEvent) {
+        let process = &mut self.nodes[node];
+        if process.starts != start || process.node.is_none() {
+            return;
+        }
+        match event {
+            ClockEvent::Round => {
+                self.nodes.indexes().for_each(|peer| self.ask_for_time_if_due(node, peer));
+                self.agenda.schedule(ROUND_NS, Event::Clock { node, start, event });
+            }
+            ClockEvent::Call(peer) => {
+                process.peer_clocks.due_ns.remove(&peer);
+                self.ask_for_time_if_due(node, peer);
+            }
+            ClockEvent::Answer(reading, measurement) => {
+                let (last, peer) = (&mut process.peer_clocks.last, NodeIndex::from_id(reading.peer));
+                // A real node asks a peer one question at a time, so its answers keep their order.
+                if last.get(&peer).is_none_or(|last| last.asked_ns <= measurement.asked_ns) {
+                    last.insert(peer, Measurement { arrived_ns: self.agenda.now(), ..*measurement });
+                    self.handle(node, NodeInput::Clock(*reading));
+                }
+            }
+        }
+    }
+
+    /// Asks all peers again if the core has noticed a jump of its clock.
+    pub(super) fn follow_clock_jumps(&mut self, node: NodeIndex) {
+        let process = &mut self.nodes[node];
+        let jumps = process.status().map_or(0, |status| status.clock_jumps());
+        if std::mem::replace(&mut process.peer_clocks.jumps, jumps) != jumps {
+            process.peer_clocks.due_ns.clear();
+            self.nodes.indexes().for_each(|peer| self.ask_for_time_if_due(node, peer));
+        }
+    }
+
+    fn ask_for_time_if_due(&mut self, node: NodeIndex, peer: NodeIndex) {
+        let (asked_ns, asker, asked) = (self.agenda.now(), &self.nodes[node], &self.nodes[peer]);
+        let is_due = asker.peer_clocks.due_ns.get(&peer).is_none_or(|due_ns| *due_ns <= asked_ns);
+        if node == peer || !is_due || asked.up_since(asked_ns).is_none() {
+            return;
+        }
+        let delays = [(node, peer), (peer, node)].map(|link| self.network.inquiry_delay(asked_ns, link));
+        let [Some(there_ns), Some(back_ns)] = delays else { return };
+        let arrived_ns = asked_ns + there_ns + back_ns;
+        let shown = asked.clock.read(asked_ns + there_ns).wall;
+        let reading = ClockReading::new(peer.id(), asker.clock.read(asked_ns), shown);
+        let measurement = Measurement { asked_ns, arrived_ns, own: asker.clock, peer: asked.clock };
+        let event = ClockEvent::Answer(Box::new(reading), Box::new(measurement));
+        self.agenda.schedule_at(arrived_ns, Event::Clock { node, start: asker.starts, event });
+        self.nodes[node].peer_clocks.due_ns.insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);
+    }
+}
