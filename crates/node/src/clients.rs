@@ -2,7 +2,7 @@
 
 pub(crate) mod api;
 pub(crate) mod connection;
-pub(crate) mod current_n;
+pub(crate) mod current_defaults;
 mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;

@@ -67,7 +67,7 @@ pub fn hello(bytes: &[u8]) {
 pub fn http(bytes: &[u8]) {
     let Some((head, body)) = request(bytes) else { return };
     let id = request_id(&head.headers);
-    let Ok(call) = Call::parse(&head, &Defaults { n: 3 }) else { return };
+    let Ok(call) = Call::parse(&head, &Defaults::new(3)) else { return };
     drop(crate::security::Access::of_http(&call));
     match call {
         Call::Ping => {}
@@ -102,7 +102,7 @@ pub fn http(bytes: &[u8]) {
 /// estimated the memory for its lists before decoding it.
 pub fn pb(bytes: &[u8]) {
     let mut buffer = BytesMut::from(bytes);
-    let defaults = Defaults { n: 3 };
+    let defaults = Defaults::new(3);
     while let Ok(Some(frame)) = cartwheel_riak::pb::frame::take(&mut buffer, 1 << 20) {
         let weight = pb::list_memory(&frame);
         let request = match Request::read(frame) {

@@ -37,7 +37,7 @@ use crate::admin::data::PropsLine;
 use crate::admin::replicas::KeyPlace;
 use crate::admin::report::{BackgroundReport, HintReport, NodeInfo, PeerReport, Report};
 use crate::admin::types::TypeReport;
-use crate::clients::current_n::CurrentN;
+use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::socket::SocketView;
 use crate::lifecycle::start::RunError;
 use crate::lifecycle::stop::StopSignal;
@@ -140,7 +140,7 @@ pub(crate) struct Server {
     pub planted_bug: Option<PlantedBug>,
     pub security: SharedPolicy,
     pub data: PathBuf,
-    pub current_n: CurrentN,
+    pub current_defaults: CurrentDefaults,
     /// The node started with nothing that it would lose if it joined as a new member.
     pub may_rejoin: bool,
     /// The configuration lists no other node, and the log has not warned of that yet.
@@ -316,6 +316,7 @@ impl Server {
     }
 
     fn execute_outputs(&mut self) {
+        self.current_defaults.follow(self.node.status());
         let mut out = std::mem::take(&mut self.out);
         for output in out.drain() {
             match output {
@@ -369,7 +370,6 @@ impl Server {
                 self.peers.on_status(*node, *status);
                 self.check_members();
             }
-            Event::RingChanged { .. } => self.current_n.set(self.node.status().cluster().homes_per_key()),
             Event::StoreStalled { ticket } => self.store.cancel(*ticket),
             Event::MetadataChanged => self.security.publish(self.node.status().cluster(), &self.data),
             _ => {}

@@ -25,5 +25,6 @@ pub mod serve;
 mod term_filter;
 mod vtag;
 
+pub use cartwheel_wire::ContextFormat;
 pub use fill::Fill;
 pub use term_filter::TermFilter;

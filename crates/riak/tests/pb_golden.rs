@@ -30,7 +30,7 @@ use exchange::{Exchange, ResponsePart};
 use in_memory_node::InMemoryNode;
 use prost::Message;
 
-const DEFAULTS: Defaults = Defaults { n: 3 };
+const DEFAULTS: Defaults = Defaults::new(3);
 
 fn recording() -> Vec<Exchange> {
     exchange::parse_all(include_str!("golden/pb.txt"))

@@ -9,6 +9,7 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use cartwheel_core::membership::PlanError;
 use cartwheel_core::{AdminOp, ClientError};
+use cartwheel_riak::ContextFormat;
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
 use cartwheel_riak::props::{Owner, OwnerProps};
@@ -47,7 +48,7 @@ impl SimulatedNode {
         let last_id = Cell::new(1 << 127 | u128::from(ticket) << 32);
         Self {
             number: node + 1,
-            defaults: Defaults { n },
+            defaults: Defaults { n, context_format: ContextFormat::Packed },
             last_id,
             question: Cell::new(None),
             answer: Cell::new(None),

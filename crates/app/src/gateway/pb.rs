@@ -97,7 +97,7 @@ async fn query(node: &SimulatedNode, index: &Index, out: &mut BytesMut) -> Resul
     let mut objects = Vec::new();
     for (key, op) in entries.iter().map(|entry| index.read(entry)) {
         let answer = Step::new(node.new_request_id(), &key, op, None).unfilled().run(node).await?;
-        objects.extend(Index::object(&key, &answer)?);
+        objects.extend(Index::object(&key, &answer, node.defaults().context_format)?);
     }
     frame::put(out, &RpbIndexBodyResp { objects, continuation, done: Some(true) });
     Ok(())

@@ -6,7 +6,7 @@ use cartwheel_riak::pb::message::{
 };
 
 use crate::cluster::{Cluster, wait_until};
-use crate::http::send;
+use crate::http::{delete, get, put, send};
 use crate::pb::{Client, three_nodes};
 
 fn create_type(cluster: &Cluster, name: &str, datatype: &str) {
@@ -109,4 +109,39 @@ fn counters_are_updated_and_invalid_operations_are_refused() {
     assert_eq!(set.status, 204);
     let refused = client.ask::<RpbCounterUpdateResp>(&old);
     assert_eq!(refused, Err("\"Counters require bucket property 'allow_mult=true'\"".to_owned()));
+}
+
+/// This context of format 2 has 33 actors.
+const LONG_CONTEXT: &str = "AgIBL2AAQB4YJAoGAAEAAAAAAAAAvAoAAAAAAAAEAVAcAAAAAIAwHAAAAAAAURwAAAAAgHEcAAAAAACSHAAAAACA\
+    shwAAAAAANMcAAAAAIDzHAAAAAAAFB0AAAAAgDQdAAAAAABVHQAAAACAdR0AAAAAAJYdAAAAAIC2HQAAAAAA1x0A\
+    AAAAgPcdAAAAAAAYHgAAAACAOB4AAAAAAFkeAAAAAIB5HgAAAAAAmh4AAAAAgLoeAAAAAADbHgAAAACA+x4AAAAA\
+    ABwfAAAAAIA8HwAAAAAAXR8AAAAAgH0fAAAAAACeHwAAAACAvh8AAAAAAN8fAAAAAID/LwAAAAAAQCAAAAAAAAAA\
+    wKsAAAAAAAAwBCD5AAAAAABAlg==";
+
+#[test]
+fn both_apis_pack_the_long_contexts_of_values_and_data_types_and_take_them_back() {
+    let (cluster, pb) = three_nodes();
+    let (http, mut client) = (cluster.http(0), Client::connect(pb[0]));
+    let is_packed = |text: Option<&str>| text.is_some_and(|text| text.len() < LONG_CONTEXT.len() + 100);
+    let path = "/buckets/b/keys/k";
+    put(http, path, Some(LONG_CONTEXT), "first").expect("answered");
+    wait_until("the context is packed", || is_packed(get(http, path).expect("answered").vclock()));
+    assert_eq!(client.get("b", "k").vclock.expect("a context")[0], 2);
+    let siblings = put(http, &format!("{path}?returnbody=true"), None, "second").expect("answered");
+    assert!(siblings.status == 300 && is_packed(siblings.vclock()), "{siblings:?}");
+    delete(cluster.http(1), path, siblings.vclock()).expect("answered");
+    let deleted = get(http, path).expect("answered");
+    assert!(deleted.status == 404 && is_packed(deleted.vclock()), "{deleted:?}");
+
+    create_type(&cluster, "sets", "set");
+    delete(http, "/types/sets/buckets/carts/keys/anna", Some(LONG_CONTEXT)).expect("answered");
+    let add = DtUpdateReq { return_body: Some(true), ..update("sets", adds("milk")) };
+    let context = client.ask::<DtUpdateResp>(&add).expect("added").context;
+    assert_eq!(context.as_ref().expect("a context")[0], 2);
+    assert_eq!(client.ask::<DtFetchResp>(&fetch("sets")).expect("answered").context, context);
+    let body = get(http, "/types/sets/buckets/carts/datatypes/anna").expect("answered").body;
+    let json: serde_json::Value = serde_json::from_str(&body).expect("JSON");
+    assert!(is_packed(json["context"].as_str()), "{body}");
+    let remove = DtUpdateReq { context, return_body: Some(true), ..update("sets", removes("milk")) };
+    assert!(client.ask::<DtUpdateResp>(&remove).expect("removed").set_value.is_empty());
 }

@@ -40,7 +40,7 @@ pub(crate) struct ClientApi {
     pub inspector: Inspector,
     /// Only one task at a time may read through the whole store.
     pub inspecting: Arc<Semaphore>,
-    pub defaults: crate::clients::current_n::CurrentN,
+    pub defaults: crate::clients::current_defaults::CurrentDefaults,
     pub node: String,
     pub bodies: BodyLimits,
     pub metrics: Metrics,

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 
 use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi};
-use crate::clients::current_n::CurrentN;
+use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::port::{ClientPort, Protocol};
 use crate::config::Settings;
 use crate::connection_limiter::ConnectionLimiter;
@@ -157,14 +157,15 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let current_n = CurrentN::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
+    let current_defaults =
+        CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
         inspector: store.inspector(),
         damaged_files: Arc::clone(&settings.damaged_files),
         inspecting: Arc::new(Semaphore::new(1)),
-        defaults: current_n.clone(),
+        defaults: current_defaults.clone(),
         node: file.node.clone(),
         metrics: Metrics::new(),
         surveys: Semaphore::new(SURVEYS_MAX),
@@ -180,7 +181,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, security, current_n, standstills);
+    let server = server(&settings, boot, store, peers, security, current_defaults, standstills);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
     let (https_address, pb_address) = (address_of(&https), address_of(&pb));
     let http_address = http.local_addr().unwrap_or(file.http);
@@ -364,7 +365,7 @@ fn server(
     store: StoreHandle,
     peers: Peers,
     security: SharedPolicy,
-    current_n: CurrentN,
+    current_defaults: CurrentDefaults,
     standstills: Standstills,
 ) -> Server {
     if boot.cluster.is_none() && !settings.file.is_founder() {
@@ -401,7 +402,7 @@ fn server(
     let flight = Flight::begin(settings, boot, now, (out.outputs(), node.next_timeout()));
     Server {
         node,
-        current_n,
+        current_defaults,
         may_rejoin,
         lists_only_itself: settings.core.founders == [settings.core.node],
         flight,

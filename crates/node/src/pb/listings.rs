@@ -127,7 +127,7 @@ async fn send_bodies(
             .run(client)
             .await
             .map_err(Refusal::from)?;
-        if let Some(object) = Index::object(&key, &answer)? {
+        if let Some(object) = Index::object(&key, &answer, client.api.defaults.context_format)? {
             out.send(&RpbIndexBodyResp { objects: vec![object], ..RpbIndexBodyResp::default() }).await?;
         }
     }

@@ -66,7 +66,7 @@ impl Node {
             inspector: store.inspector(),
             damaged_files: Arc::default(),
             inspecting: Arc::new(Semaphore::new(1)),
-            defaults: crate::clients::current_n::CurrentN::new(3),
+            defaults: crate::clients::current_defaults::CurrentDefaults::new(3),
             node: "n1".to_owned(),
             bodies: BodyLimits::new(1 << 20, 1 << 20, Duration::from_secs(10)),
             metrics: Metrics::new(),

@@ -163,10 +163,10 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
 }
 
 /// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a context.
-pub fn encode(value: &DataType, context: Option<&Context>) -> String {
+pub fn encode(value: &DataType, context: Option<&[u8]>) -> String {
     let kind = value.kind();
     let context = context.filter(|_| matches!(kind, Kind::Set | Kind::Map)).map(|context| {
-        let text = BASE64_STANDARD.encode(cartwheel_wire::encode_context(context));
+        let text = BASE64_STANDARD.encode(context);
         format!(",\"context\":\"{text}\"")
     });
     let value_json = match value.state() {
@@ -278,7 +278,7 @@ mod tests {
             r#"{"type":"map","value":{"f_flag":true,"m_map":{"e_flag":true},"n_counter":2,"r_register":"hi","s_set":["x"]}}"#
         );
         let context = Context(value.clock().clone());
-        let encoded = encode(&value, Some(&context));
+        let encoded = encode(&value, Some(&cartwheel_wire::encode_context(&context)));
         let text: Value = serde_json::from_str(&encoded).expect("JSON");
         let body = format!("{{\"remove\":[\"n_counter\"],\"context\":{}}}", text["context"]);
         let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("the request is valid");

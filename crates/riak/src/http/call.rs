@@ -1,5 +1,6 @@
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
+use cartwheel_wire::ContextFormat;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Method};
 
@@ -20,6 +21,14 @@ use crate::props::Owner;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Defaults {
     pub n: u8,
+    pub context_format: ContextFormat,
+}
+
+impl Defaults {
+    /// Returns the defaults of a cluster whose members can have any release.
+    pub const fn new(n: u8) -> Self {
+        Self { n, context_format: ContextFormat::Plain }
+    }
 }
 
 pub(super) struct Head<'a> {

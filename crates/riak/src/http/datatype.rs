@@ -11,6 +11,7 @@ use cartwheel_core::datatype::{self, Kind, Op, State};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_wire::ContextFormat;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 use http::{Method, StatusCode};
 
@@ -36,6 +37,7 @@ pub struct DataType {
     preconditions: Preconditions,
     /// The options of the read that checks the preconditions of a change.
     check: Option<ReadOptions>,
+    context_format: ContextFormat,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +90,7 @@ impl DataType {
             (is_change && !preconditions.is_empty()).then(|| head.query.read_options()).transpose()?;
         let timeout = head.query.timeout_unless_zero()?;
         Ok(Self {
+            context_format: head.query.defaults.context_format,
             path,
             key,
             api,
@@ -243,8 +246,8 @@ impl DataType {
                 response::text(StatusCode::OK, counter.value().to_string())
             }
             _ => {
-                let context = self.includes_context.then_some(context);
-                response::json(StatusCode::OK, json::encode(value, context))
+                let context = self.includes_context.then(|| self.context_format.encode(context));
+                response::json(StatusCode::OK, json::encode(value, context.as_deref()))
             }
         }
     }

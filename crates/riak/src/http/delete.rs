@@ -5,6 +5,7 @@ use std::time::Duration;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_wire::ContextFormat;
 use http::StatusCode;
 use http::header::CONTENT_TYPE;
 
@@ -27,6 +28,7 @@ pub struct Delete {
     write: WriteOptions,
     pub timeout: Option<Duration>,
     preconditions: Preconditions,
+    context_format: ContextFormat,
 }
 
 impl Delete {
@@ -35,7 +37,16 @@ impl Delete {
         let (key, context) = (path.key(key)?, fields::context(head.headers, fields::VCLOCK)?);
         let (read, write) = head.query.delete_options()?;
         let attempt = if context.is_some() { attempt(head.headers)? } else { 0 };
-        Ok(Self { key, context, attempt, read, write, timeout: head.query.timeout()?, preconditions })
+        Ok(Self {
+            context_format: head.query.defaults.context_format,
+            key,
+            context,
+            attempt,
+            read,
+            write,
+            timeout: head.query.timeout()?,
+            preconditions,
+        })
     }
 
     /// Returns the client's context if it is enough to delete the key. `None`: the node has to read the key first, because the
@@ -64,7 +75,7 @@ impl Delete {
             Ok(answer) if answer.siblings.by_request(request).is_some() => return Ok(context(answer)),
             // Preconditions do not count for a request that would fail without them.
             Ok(answer) if self.context.is_none() && !answer.siblings.is_found() => {
-                response::not_found(answer)
+                response::not_found(answer, self.context_format)
             }
             Ok(answer) => match self.preconditions.refusal(answer) {
                 Some(failed) => failed,

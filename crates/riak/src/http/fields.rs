@@ -3,7 +3,9 @@
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
+use cartwheel_core::Answer;
 use cartwheel_core::version::Context;
+use cartwheel_wire::ContextFormat;
 use http::HeaderMap;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE, LINK};
 
@@ -40,8 +42,8 @@ pub(super) fn context(headers: &HeaderMap, name: &str) -> Result<Option<Context>
     cartwheel_wire::decode_context(&bytes).map(Some).map_err(|error| Refusal::Context(error.to_string()))
 }
 
-pub(super) fn vclock(context: &Context) -> String {
-    BASE64_STANDARD.encode(cartwheel_wire::encode_context(context))
+pub(super) fn vclock(answer: &Answer, format: ContextFormat) -> String {
+    BASE64_STANDARD.encode(format.encode(&answer.context()))
 }
 
 /// Returns the media type exactly as the client sent it. The response to the write repeats it.

@@ -2,10 +2,12 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel_core::version::Version;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+use cartwheel_wire::ContextFormat;
 
 use super::accept::AcceptHeader;
 use super::call::Head;
 use super::condition::Preconditions;
+use super::fields;
 use super::link::PathForm;
 use super::object::{self, RenderedVersion};
 use super::refusal::Refusal;
@@ -26,11 +28,13 @@ pub struct Get {
     encodings: AcceptHeader,
     preconditions: Preconditions,
     form: PathForm,
+    context_format: ContextFormat,
 }
 
 impl Get {
     pub(super) fn parse(path: &BucketPath, key: &[u8], head: &Head) -> Result<Self, Refusal> {
         Ok(Self {
+            context_format: head.query.defaults.context_format,
             key: path.key(key)?,
             op: ClientOp::Get(head.query.read_options()?),
             fill: head.query.fill()?,
@@ -58,7 +62,7 @@ impl Get {
     fn render_found(&self, answer: &Answer) -> Result<Response, ContentError> {
         let siblings = &answer.siblings;
         if !siblings.is_found() {
-            return Ok(response::not_found(answer));
+            return Ok(response::not_found(answer, self.context_format));
         }
         match (&self.vtag, siblings.versions()) {
             (None, [version]) => self.render_one(answer, version),
@@ -81,7 +85,7 @@ impl Get {
         if let Some(without_object) = self.without_object(&rendered.vtag, rendered.modified) {
             return Ok(without_object);
         }
-        Ok(rendered.render((self.key.bucket(), self.form), &answer.context()))
+        Ok(rendered.render((self.key.bucket(), self.form), &fields::vclock(answer, self.context_format)))
     }
 
     fn render_siblings(&self, answer: &Answer, versions: &[Version]) -> Result<Response, ContentError> {
@@ -95,7 +99,8 @@ impl Get {
             return Ok(response::refused(&Refusal::NotAcceptable));
         };
         let bucket_and_form = (self.key.bucket(), self.form);
-        Ok(siblings::render(form, answer, &rendered, bucket_and_form, "Accept, Accept-Encoding"))
+        let vclock = fields::vclock(answer, self.context_format);
+        Ok(siblings::render(form, answer, &vclock, &rendered, bucket_and_form, "Accept, Accept-Encoding"))
     }
 
     /// Returns a response without the object if a precondition does not hold, or if the reader already has the object.

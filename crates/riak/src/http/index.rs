@@ -155,7 +155,7 @@ mod tests {
 
     fn index(target: &str) -> Result<Index, Refusal> {
         let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();
-        match super::super::Call::parse(&head, &Defaults { n: 3 }) {
+        match super::super::Call::parse(&head, &Defaults::new(3)) {
             Ok(super::super::Call::Index(index)) => Ok(*index),
             Ok(other) => panic!("{other:?}"),
             Err(refusal) => Err(refusal),

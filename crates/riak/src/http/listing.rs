@@ -149,7 +149,7 @@ mod tests {
 
     fn list(target: &str) -> Result<ListRequest, Refusal> {
         let (head, ()) = http::Request::get(target).body(()).expect("a request").into_parts();
-        match super::super::Call::parse(&head, &Defaults { n: 3 }) {
+        match super::super::Call::parse(&head, &Defaults::new(3)) {
             Ok(super::super::Call::List(list)) => Ok(list),
             Ok(other) => panic!("{other:?}"),
             Err(refusal) => Err(refusal),

@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::{Context, Value, Version};
+use cartwheel_core::version::{Value, Version};
 use http::StatusCode;
 use http::header::{CONTENT_ENCODING, ETAG, HeaderName, LAST_MODIFIED, LINK};
 use httpdate::HttpDate;
@@ -75,10 +75,10 @@ impl RenderedVersion {
         headers
     }
 
-    pub fn render(&self, (bucket, form): (&[u8], PathForm), context: &Context) -> Response {
+    pub fn render(&self, (bucket, form): (&[u8], PathForm), vclock: &str) -> Response {
         let (content_type, value) = (self.content_type(), self.content.value.clone());
         let mut response = response::with_body(StatusCode::OK, content_type.as_bytes(), value);
-        set(&mut response, HeaderName::from_static(fields::VCLOCK), fields::vclock(context).as_bytes());
+        set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
         for (name, value) in self.custom_headers() {
             // Another API has stored a name that is not a valid HTTP header. Only that API returns it.
             if let Ok(name) = HeaderName::try_from(name) {

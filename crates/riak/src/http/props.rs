@@ -98,7 +98,7 @@ mod tests {
 
     fn about(bucket: &str) -> BucketProps {
         let bucket = Bucket { bucket_type: Key::DEFAULT_TYPE.to_vec(), name: bucket.into() };
-        BucketProps { owner: Owner::Bucket(bucket), verb: PropsVerb::Set, defaults: Defaults { n: 3 } }
+        BucketProps { owner: Owner::Bucket(bucket), verb: PropsVerb::Set, defaults: Defaults::new(3) }
     }
 
     fn defaults() -> EffectiveProps {

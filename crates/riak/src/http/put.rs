@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, ReadOptions, WriteOptions};
+use cartwheel_wire::ContextFormat;
 use http::StatusCode;
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE, LOCATION};
 
@@ -37,6 +38,7 @@ pub struct Put {
     accept: AcceptHeader,
     raw_content_type: Bytes,
     preconditions: Preconditions,
+    context_format: ContextFormat,
 }
 
 impl Put {
@@ -45,6 +47,7 @@ impl Put {
             WriteOptions { condition: condition::for_put(head.headers)?, ..head.query.write_options()? };
         let key = key.map(|key| path.key(&key)).transpose()?;
         let put = Self {
+            context_format: head.query.defaults.context_format,
             path,
             key,
             context: fields::context(head.headers, fields::VCLOCK)?.unwrap_or_default(),
@@ -122,11 +125,13 @@ impl Put {
         let bucket_and_form = (key.bucket(), self.path.form);
         let mut response = match answer.siblings.versions() {
             _ if !self.returns_object => self.empty_response(),
-            [version] => RenderedVersion::new(version)?.render(bucket_and_form, &answer.context()),
+            [version] => RenderedVersion::new(version)?
+                .render(bucket_and_form, &fields::vclock(answer, self.context_format)),
             versions => {
                 let versions = versions.iter().map(RenderedVersion::new).collect::<Result<Vec<_>, _>>()?;
                 let form = siblings::form_of_write(&self.accept);
-                siblings::render(form, answer, &versions, bucket_and_form, "Accept-Encoding")
+                let vclock = fields::vclock(answer, self.context_format);
+                siblings::render(form, answer, &vclock, &versions, bucket_and_form, "Accept-Encoding")
             }
         };
         if self.key.is_none() {

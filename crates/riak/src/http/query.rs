@@ -197,7 +197,7 @@ impl<'a> Query<'a> {
 mod tests {
     use super::*;
 
-    const DEFAULTS: Defaults = Defaults { n: 3 };
+    const DEFAULTS: Defaults = Defaults::new(3);
 
     fn query(text: &str) -> Query<'static> {
         Query::parse(Some(text), &DEFAULTS)

@@ -30,6 +30,7 @@ pub(super) fn form_of_write(accept: &AcceptHeader) -> &'static str {
 pub(super) fn render(
     form: &str,
     answer: &Answer,
+    vclock: &str,
     versions: &[RenderedVersion],
     bucket_and_form: (&[u8], PathForm),
     vary: &str,
@@ -37,7 +38,6 @@ pub(super) fn render(
     let siblings = &answer.siblings;
     let mut response =
         if form == TAG_LIST { list(versions) } else { parts(siblings, versions, bucket_and_form) };
-    let vclock = fields::vclock(&answer.context());
     set(&mut response, HeaderName::from_static(fields::VCLOCK), vclock.as_bytes());
     set(&mut response, VARY, vary.as_bytes());
     if let Some(latest) = versions.iter().map(|sibling| sibling.modified).max() {

@@ -13,7 +13,7 @@ use cartwheel_core::datatype::{Kind, MergedValue, Op};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Policy};
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions, WriteOptions};
-use cartwheel_wire::encode_context;
+use cartwheel_wire::ContextFormat;
 
 use self::values::CounterTooLarge;
 use super::get::timeout;
@@ -56,12 +56,14 @@ pub struct DtFetch {
     options: ReadOptions,
     pub timeout: Option<Duration>,
     wants_context: bool,
+    context_format: ContextFormat,
 }
 
 impl DtFetch {
     pub fn new(request: &DtFetchReq, defaults: &Defaults) -> Result<Self, Refusal> {
         let n = defaults.n;
         Ok(Self {
+            context_format: defaults.context_format,
             bucket: bucket_of(Some(&request.bucket_type), &request.bucket),
             key: key_of(Some(&request.bucket_type), &request.bucket, &request.key)?,
             options: ReadOptions {
@@ -87,7 +89,7 @@ impl DtFetch {
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
         let value = value.map(|value| values::value(value.state())).transpose();
         Ok(DtFetchResp {
-            context: with_context.then(|| encode_context(&answer.context())),
+            context: with_context.then(|| self.context_format.encode(&answer.context())),
             data_type: values::type_of(kind).into(),
             value: value.map_err(CounterTooLarge::of_read)?,
             homes: None,
@@ -106,6 +108,7 @@ pub struct DtUpdate {
     pub timeout: Option<Duration>,
     pub returns_value: bool,
     wants_context: bool,
+    context_format: ContextFormat,
 }
 
 impl DtUpdate {
@@ -115,6 +118,7 @@ impl DtUpdate {
         let key_or_placeholder =
             key_of(bucket_type, &request.bucket, request.key.as_deref().unwrap_or(b"-"))?;
         Ok(Self {
+            context_format: defaults.context_format,
             bucket: bucket_of(bucket_type, &request.bucket),
             key: request.key.is_some().then_some(key_or_placeholder),
             context: request.context.as_deref().map(context_of).transpose()?,
@@ -166,7 +170,7 @@ impl DtUpdate {
         let mut response = DtUpdateResp { key: generated_key, ..DtUpdateResp::default() };
         if self.returns_value {
             if has_context(kind) && self.wants_context {
-                response.context = Some(encode_context(&answer.context()));
+                response.context = Some(self.context_format.encode(&answer.context()));
             }
             if let Some(value) = MergedValue::of(&answer.siblings, kind).value {
                 values::into_update(value.state(), &mut response).map_err(|error| error.of_change(key))?;
@@ -245,7 +249,7 @@ mod tests {
     /// The requests are those of `basho/riak-go-client` if the program sets no options.
     #[test]
     fn zeros_in_a_change_are_treated_as_missing() {
-        let defaults = Defaults { n: 3 };
+        let defaults = Defaults::new(3);
         let zero = Some(0);
         let request = DtUpdateReq {
             bucket: Bytes::from_static(b"b"),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Key, ReadOptions};
-use cartwheel_wire::encode_context;
+use cartwheel_wire::ContextFormat;
 
 use super::message::{RpbGetReq, RpbGetResp};
 use super::names::key_of;
@@ -22,6 +22,7 @@ pub struct Get {
     known_context: Option<Context>,
     extent: Extent,
     wants_deleted_vclock: bool,
+    context_format: ContextFormat,
 }
 
 impl Get {
@@ -38,6 +39,7 @@ impl Get {
             n: quorum::homes(request.n_val, n)?,
         };
         Ok(Self {
+            context_format: defaults.context_format,
             key,
             options,
             timeout: timeout(request.timeout)?,
@@ -53,7 +55,7 @@ impl Get {
 
     pub fn answer(&self, answer: &Answer) -> Result<RpbGetResp, Refusal> {
         let context = answer.context();
-        let vclock = || Some(encode_context(&context));
+        let vclock = || Some(self.context_format.encode(&context));
         if !answer.siblings.is_found() {
             let is_deleted = !answer.siblings.is_empty();
             let vclock: Option<Bytes> = vclock().filter(|_| is_deleted && self.wants_deleted_vclock);

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Answer, ClientOp, Condition, Key, WriteOptions};
-use cartwheel_wire::encode_context;
+use cartwheel_wire::ContextFormat;
 
 use super::get::timeout;
 use super::message::{RpbPutReq, RpbPutResp};
@@ -29,6 +29,7 @@ pub struct Put {
     pub timeout: Option<Duration>,
     /// The parts of the object that the response contains. `None`: the response does not contain the object.
     response_extent: Option<Extent>,
+    context_format: ContextFormat,
 }
 
 impl Put {
@@ -53,6 +54,7 @@ impl Put {
             ttl: request.ttl,
         };
         let put = Self {
+            context_format: defaults.context_format,
             bucket: names::bucket_of(bucket_type, &request.bucket),
             key: request.key.is_some().then_some(key_or_placeholder),
             context,
@@ -94,7 +96,7 @@ impl Put {
         let mut response = RpbPutResp { key: generated_key, ..RpbPutResp::default() };
         if let Some(extent) = self.response_extent {
             response.content = versions::contents(answer, extent)?;
-            response.vclock = Some(encode_context(&answer.context()));
+            response.vclock = Some(self.context_format.encode(&answer.context()));
         }
         Ok(response)
     }

@@ -28,7 +28,7 @@ struct FixedNode {
 
 impl Node for FixedNode {
     fn defaults(&self) -> &Defaults {
-        &Defaults { n: 3 }
+        const { &Defaults::new(3) }
     }
 
     fn value_bytes_max(&self) -> usize {

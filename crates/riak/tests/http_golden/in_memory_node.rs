@@ -54,7 +54,7 @@ impl Default for InMemoryNode {
 
 impl InMemoryNode {
     pub fn answer(&mut self, head: &Parts, body: &str) -> Response {
-        match Call::parse(head, &Defaults { n: 3 }) {
+        match Call::parse(head, &Defaults::new(3)) {
             Ok(Call::Ping) => pong(),
             Ok(Call::Resources(resources)) => resources.render(),
             Ok(Call::Get(get)) => get.render(&self.run(&get.key, get.op())),

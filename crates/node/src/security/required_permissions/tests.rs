@@ -364,7 +364,7 @@ fn the_tests_cover_every_request() {
         let (method, uri) = line.split_once(' ').expect("a method");
         let request = http::Request::builder().method(method).uri(uri);
         let request = request.header("content-type", "application/json").body(()).expect("a request");
-        if let Ok(call) = Call::parse(&request.into_parts().0, &cartwheel_riak::http::Defaults { n: 3 }) {
+        if let Ok(call) = Call::parse(&request.into_parts().0, &cartwheel_riak::http::Defaults::new(3)) {
             actions.insert(Access::of_http(&call).action);
             kinds.insert(kind(&call));
         }
