@@ -20,11 +20,17 @@ fn cluster() -> TestCluster {
     cluster
 }
 
+/// Returns as soon as the node takes part.
 fn restart(cluster: &mut TestCluster, node: u64, lead: Duration) {
     // The time is the number of the boot, so it must differ from the last one.
     cluster.advance(SHORT);
     cluster.clock_leads.insert(node, lead);
     cluster.restart(node);
+    let deadline = cluster.now + LONG;
+    while !cluster.status(node).serves() {
+        assert!(cluster.now < deadline, "n{node} does not serve");
+        cluster.advance(Duration::from_millis(10));
+    }
 }
 
 /// The value outlives one `LONG`, but not two.
@@ -56,7 +62,7 @@ fn the_first_write_after_a_start_with_a_wrong_clock_lives_for_its_time() {
         let mut cluster = cluster();
         restart(&mut cluster, node, lead);
         let put = cluster.put_with(node, "milk", with_ttl());
-        assert!(cluster.status(node).serves() && cluster.reply(put).is_none());
+        assert!(cluster.reply(put).is_none(), "the put waits for readings");
         cluster.read_clocks(node);
         assert!(cluster.reply(put).unwrap().is_ok());
         for is_alive in [true, false] {
