@@ -104,7 +104,7 @@ struct PendingScan {
 enum Attempt {
     First,
     Second,
-    /// All homes have failed. The coordinator asks them again when the timer ends.
+    /// All homes have failed, or this node waits for readings of clocks. The coordinator asks again when the timer ends.
     Paused,
 }
 
@@ -389,9 +389,12 @@ impl Stream {
         let scan = Box::new(Scan::new(query, partitions, self.after.clone(), limit));
         let (op, sent_at) = (cx.next_op(), cx.time());
         let timer_at = sent_at + cx.env.config.replica_timeout;
-        self.pending =
-            Some(PendingScan { op, scan: scan.clone(), sent_at, timer_at, attempt: Attempt::First });
-        if self.node == cx.me() {
+        let awaits_clocks = self.node == cx.me() && cx.env.awaits_clocks(cx.now);
+        let attempt = if awaits_clocks { Attempt::Paused } else { Attempt::First };
+        self.pending = Some(PendingScan { op, scan: scan.clone(), sent_at, timer_at, attempt });
+        if awaits_clocks {
+            cx.arm(timer_at, Timer::ListingPage(op));
+        } else if self.node == cx.me() {
             // This request has no timeout of its own. If the store does not reply, the time limit of the listing
             // applies.
             let local = LocalScan { from: self.node, op, n, partitions: scan.partitions.clone() };

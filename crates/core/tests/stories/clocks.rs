@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
+use cartwheel_core::bucket::Bucket;
 use cartwheel_core::datatype::{MergedValue, Op, State};
+use cartwheel_core::listing::{Listing, Query, Span};
 use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, WriteOptions};
 
 use crate::lab::{TestCluster, key};
@@ -123,4 +125,18 @@ fn a_change_through_a_clock_that_is_behind_revives_no_data_type() {
     increment(&mut cluster, 2);
     cluster.advance(2 * LONG);
     assert_eq!(increment(&mut cluster, 1), "1");
+}
+
+#[test]
+fn a_listing_right_after_a_start_with_a_clock_that_is_ahead_finds_the_value() {
+    for coordinator in [1, 4] {
+        let mut cluster = cluster();
+        cluster.put_with(2, "milk", with_ttl());
+        restart(&mut cluster, 1, AHEAD);
+        let query = Query::Keys { bucket: Bucket::of(&key()), span: Span::default() };
+        let call = cluster.list(coordinator, Listing { query, after: None, limit: None, timeout: None });
+        cluster.read_clocks(1);
+        cluster.advance(SHORT);
+        assert_eq!(cluster.collect_listing(coordinator, call).map(|entries| entries.len()), Ok(1));
+    }
 }
