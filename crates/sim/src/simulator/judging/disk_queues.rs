@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
 use cartwheel_check::{Internals, Outage, Part, Peaks};
-use cartwheel_core::storage::{StorageOp, Ticket};
+use cartwheel_core::storage::Ticket;
 
 use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherKeys, Scenario};
@@ -76,16 +76,9 @@ impl DiskQueues {
         }
     }
 
-    /// The disk needs `takes_ns` for `op` itself. `None` stands for a sync.
-    pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
-        let access = match op {
-            Some(StorageOp::Read { .. }) => Some(Access::Read),
-            Some(StorageOp::Apply { .. }) => Some(Access::Update),
-            None | Some(StorageOp::SaveCluster { .. }) => None,
-            // The cluster itself chooses how much it scans.
-            Some(_) => return,
-        };
-        self.times.note(now_ns, takes_ns.min(self.timeout_ns));
+    /// `None` stands for a sync.
+    pub fn on_work(&mut self, now_ns: u64, node: NodeIndex, access: Option<Access>, takes_ns: u64) {
+        self.times.note(now_ns, takes_ns);
         if let Some(cost_ns) = access.map(|access| &mut self.costs_ns[access as usize]) {
             *cost_ns = if *cost_ns == 0 { takes_ns } else { (*cost_ns * 31 + takes_ns) / 32 };
         }

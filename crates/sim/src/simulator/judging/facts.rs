@@ -3,9 +3,10 @@
 use cartwheel_check::{Internals, Outage, Part};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::message::{ForwardMessage, MembershipMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::StorageOp;
 use cartwheel_core::{Event, Input, Key, Output};
 
-use super::disk_queues::DiskQueues;
+use super::disk_queues::{Access, DiskQueues};
 use super::limits::HintRoom;
 use super::service::ServiceRecord;
 use crate::node_index::NodeIndex;
@@ -23,6 +24,8 @@ pub(crate) struct Facts {
     /// The last time at which each write was too large for a disk.
     pub too_large: Lookup<RequestId, u64>,
     nodes: Vec<NodeFacts>,
+    /// A single access that the scenario makes longer than this is a stall of its disk.
+    hang_ns: u64,
     disk_faults: Vec<Outage>,
     suspicions: Vec<Outage>,
 }
@@ -61,6 +64,7 @@ impl Facts {
         let nodes = (cluster.nodes + cluster.spares) as usize;
         Self {
             queues: DiskQueues::new(scenario, further),
+            hang_ns: cluster.request_timeout.ns() / 6,
             service: ServiceRecord::new(scenario),
             nodes: vec![NodeFacts { peers: vec![PeerFacts::default(); nodes], recovering_ns: None }; nodes],
             ..Self::default()
@@ -95,6 +99,22 @@ impl Facts {
             self.on_disk_fault(NodeIndex::from_number(*node), now_ns, until_ns);
         }
         self.on_disturbance(now_ns, until_ns);
+    }
+
+    /// The disk needs `takes_ns` for `op` itself, without any queue. `None` stands for a sync.
+    pub fn on_disk_work(&mut self, now_ns: u64, node: NodeIndex, op: Option<&StorageOp>, takes_ns: u64) {
+        let access = match op {
+            Some(StorageOp::Read { .. }) => Some(Access::Read),
+            Some(StorageOp::Apply { .. }) => Some(Access::Update),
+            None | Some(StorageOp::SaveCluster { .. }) => None,
+            // The cluster itself chooses how much it scans.
+            Some(_) => return,
+        };
+        if takes_ns > self.hang_ns {
+            self.on_disk_fault(node, now_ns, now_ns + takes_ns);
+        } else {
+            self.queues.on_work(now_ns, node, access, takes_ns);
+        }
     }
 
     pub fn on_disk_fault(&mut self, node: NodeIndex, from_ns: u64, until_ns: u64) {

@@ -36,7 +36,7 @@ impl Simulator<'_> {
             node,
             &request.op,
         ));
-        self.oracle.facts.queues.on_work(self.agenda.now(), node, Some(&request.op), took);
+        self.oracle.facts.on_disk_work(self.agenda.now(), node, Some(&request.op), took);
         let process = &mut self.nodes[node];
         let at = if let StorageOp::Apply { .. } = request.op {
             process.disk_free_at = process.disk_free_at.max(self.agenda.now()) + took;
@@ -148,7 +148,7 @@ impl Simulator<'_> {
                 DiskWork::Sync,
                 Subject::NONE,
             ));
-            self.oracle.facts.queues.on_work(self.agenda.now(), node, None, took);
+            self.oracle.facts.on_disk_work(self.agenda.now(), node, None, took);
             self.agenda.schedule(took, Event::Synced { node, start });
         }
     }
@@ -222,7 +222,7 @@ impl Simulator<'_> {
                 }
             };
             let op = if let Event::Storage { request, .. } = &event { Some(&request.op) } else { None };
-            self.oracle.facts.queues.on_work(self.agenda.now(), node, op, took);
+            self.oracle.facts.on_disk_work(self.agenda.now(), node, op, took);
             self.nodes[node].device.is_busy = true;
             self.agenda.schedule(took, event);
         }
