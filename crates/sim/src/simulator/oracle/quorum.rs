@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::{CallId, NodeId, OpId, RequestId};
-use cartwheel_core::version::{Digest, Dot, Siblings};
+use cartwheel_core::version::{Digest, Dot, Policy, Siblings};
 use cartwheel_core::{Answer, ClientOp, ClientRequest, Key, Quorum, ReadOptions};
 
 use super::durable::{Claim, covers, has_seen};
@@ -179,7 +179,9 @@ impl QuorumOracle {
         earlier.push((dot, answer.by.clone()));
         // Nodes send complete states. So a node with the write has everything that its coordinator held then.
         let state = &answer.siblings;
-        let has_acknowledged = |by| replica_requests.has_acknowledged(at_ns, node, by, &key, state);
+        let hides_versions = answer.seen.is_some() && findings.one_value.period(&key).is_some();
+        let shown = (state, if hides_versions { Policy::OneValue } else { Policy::KeepSiblings });
+        let has_acknowledged = |by| replica_requests.has_acknowledged(at_ns, node, by, &key, shown);
         let homes = snapshot.first_homes(&key, needs.n);
         // A node repeats its first response to a repeated request, even after the write was deleted and reaped.
         let write = snapshot.truth.of_request(request);

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use cartwheel_core::Key;
 use cartwheel_core::id::{NodeId, OpId};
 use cartwheel_core::message::ReplicaMessage;
-use cartwheel_core::version::{Siblings, Value, Version};
+use cartwheel_core::version::{Policy, Siblings, Value, Version};
 
 /// The number of operations that are remembered for each node. Replies to older operations are not checked.
 const OPERATIONS_MAX: usize = 1 << 14;
@@ -63,21 +63,22 @@ impl ReplicaRequests {
         }
     }
 
-    /// Returns whether `from` has acknowledged exactly `state` of `key` to `node`, for a request since `since_ns`.
+    /// Returns whether `from` has acknowledged to `node` exactly what `policy` shows as `state` of `key`, for a request since
+    /// `since_ns`.
     pub fn has_acknowledged(
         &self,
         since_ns: u64,
         node: NodeId,
         from: NodeId,
         key: &Key,
-        state: &Siblings,
+        (state, policy): (&Siblings, Policy),
     ) -> bool {
         let requests = self.0.get(node.0 as usize).into_iter().flat_map(|node| node.requests.iter().rev());
         let mut recent = requests.flatten().take_while(|request| request.at_ns >= since_ns);
         recent.any(|request| {
             request.acknowledged_by.contains(&from)
                 && request.key == *key
-                && request.state.as_ref().is_some_and(|sent| is_shown_as(sent, state))
+                && request.state.as_ref().is_some_and(|sent| is_shown_as(&sent.visible(policy), state))
         })
     }
 
@@ -148,11 +149,20 @@ mod tests {
         let mut requests = ReplicaRequests::default();
         requests.on_message(5, node, &write(100, &state));
         requests.on_message(6, node, &write(102, &state));
-        assert!(!requests.has_acknowledged(5, node, peer, &key(), &state));
+        assert!(!requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
         requests.on_acknowledgement(node, OpId(100), peer);
-        assert!(requests.has_acknowledged(5, node, peer, &key(), &state));
-        assert!(!requests.has_acknowledged(6, node, peer, &key(), &state), "it was asked before that");
-        assert!(!requests.has_acknowledged(5, node, peer, &key(), &Siblings::default()));
+        assert!(requests.has_acknowledged(5, node, peer, &key(), (&state, Policy::KeepSiblings)));
+        assert!(
+            !requests.has_acknowledged(6, node, peer, &key(), (&state, Policy::KeepSiblings)),
+            "it was asked before that"
+        );
+        assert!(!requests.has_acknowledged(
+            5,
+            node,
+            peer,
+            &key(),
+            (&Siblings::default(), Policy::KeepSiblings)
+        ));
         assert!(requests.get(node, OpId(101)).is_none() && requests.get(node, OpId(99)).is_none());
     }
 
