@@ -7,6 +7,10 @@ _default:
 check:
     ci/check.sh
 
+# Compare the public API with that of the last release. `just api release` makes it the released one.
+api *action:
+    ci/api.sh {{action}}
+
 # Run all tests.
 test:
     ci/test.sh

@@ -203,3 +203,20 @@ fn all_files_of_a_campaign_keep_the_further_keys_and_repeat_their_runs() {
         assert!(std::fs::read_to_string(&file).unwrap().contains(KEY), "{}", file.display());
     }
 }
+
+#[test]
+fn a_further_key_changes_the_run_in_each_command() {
+    let directory = directory();
+    let scenario = "name = 'cut'\nabout = ''\nduration = '1s'\nsettle = '30s'\n\
+        cluster = { nodes = 5, partitions = 8, fallbacks_fill_reads = false }\n\
+        workload.cart = { clients = 10, carts = 50, rate = 100 }\n\
+        fault = [{ partition = { at = '100ms', lasts = '1s', side = [1, 2] } }]";
+    std::fs::write(directory.path().join(FILE), scenario).unwrap();
+    let printed = |args: &[&str]| text(cartwheel(directory.path(), args).stdout);
+    let report: Value = serde_json::from_str(&printed(&["sim", "run", FILE, "--json"])).unwrap();
+    let digest = report["trace_digest"].as_str().unwrap();
+    assert!(printed(&["fuzz", "--scenario", FILE, "--seeds", "1..2", "--digests"]).contains(digest));
+    let rows =
+        printed(&["sweep", FILE, "--seeds", "1..2", "--json", "--vary", "fallbacks_fill_reads=true,false"]);
+    assert_eq!(Vec::from_iter(rows.lines().map(|row| row.contains(digest))), [false, true], "{rows}");
+}

@@ -1,0 +1,11 @@
+#!/usr/bin/env bash
+# Stands in for rustdoc, and writes the JSON of the crates in $API_CRATES to $API_JSON.
+# Only rustdoc gets RUSTC_BOOTSTRAP, because build scripts watch it, and cargo would compile their crates again.
+set -euo pipefail
+[[ " $API_CRATES " == *" ${CARGO_CRATE_NAME-} "* ]] || exit 0
+arguments=()
+while (($#)); do
+  if [ "$1" = -o ]; then shift; else arguments+=("$1"); fi
+  shift
+done
+RUSTC_BOOTSTRAP=1 exec rustdoc "${arguments[@]}" --cap-lints allow -Z unstable-options --output-format json --document-hidden-items -o "$API_JSON"
