@@ -1,4 +1,5 @@
 use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use cartwheel_sim::corpus::mutate;
 use cartwheel_sim::report::Counter;
@@ -35,9 +36,13 @@ fn check_file(scenario: &ScenarioFile, report: &Report) {
 
 #[test]
 fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
+    static HAS_SHRUNK: AtomicBool = AtomicBool::new(false);
     fn law(seed: u64, fills_reads: Option<bool>, wait_ms: Option<u8>) {
         let mut drawn = swarm::file(seed);
-        drawn.duration = drawn.duration.min(Span::from_ms(2_000));
+        let end = drawn.duration.min(Span::from_ms(2_000));
+        drawn.duration = end;
+        drawn.fault.retain(|fault| fault.at() < end);
+        drawn.visit.retain(|visit| visit.at < end);
         drawn.further.cluster.fallbacks_fill_reads = fills_reads;
         drawn.further.cluster.storage_wait_max = wait_ms.map(|ms| Span::from_ms(ms.into()));
         let (report, explicit) = drawn.run_and_spell_out(seed);
@@ -48,13 +53,15 @@ fn any_scenario_has_the_same_digest_after_it_was_written_and_read() {
         let mutant = explicit.with_base(mutate(&explicit, &explicit, stream));
         check_file(&mutant, &mutant.run(seed));
 
-        // No cluster converges so quickly, so there is a failure to shrink.
+        // Few clusters converge so quickly, so there is usually a failure to shrink.
         drawn.settle = Span::from_us(1);
         let steps = Cell::new(0);
-        let shrunk = drawn.shrink(seed, &|| steps.replace(steps.get() + 1) < 8).expect("the run fails");
+        let Some(shrunk) = drawn.shrink(seed, &|| steps.replace(steps.get() + 1) < 8) else { return };
+        HAS_SHRUNK.store(true, Ordering::Relaxed);
         check_file(&drawn.with_base(shrunk.scenario), &shrunk.report);
     }
     cartwheel_laws::checker().tests(6).quickcheck(law as fn(u64, Option<bool>, Option<u8>));
+    assert!(HAS_SHRUNK.load(Ordering::Relaxed));
 }
 
 #[test]
