@@ -83,6 +83,10 @@ impl Facts {
             .is_some_and(|facts| facts.iter().any(|(it, at_ns)| *it == fact && *at_ns >= since_ns))
     }
 
+    pub fn had_disk_fault(&self, since_ns: u64, node: NodeIndex) -> bool {
+        self.disk_faults.iter().any(|it| it.part == Part::Node(node.number()) && *it.period.end() >= since_ns)
+    }
+
     pub fn was_recovering(&self, since_ns: u64, node: NodeIndex) -> bool {
         self.nodes[node.position()].recovering_ns >= Some(since_ns)
     }

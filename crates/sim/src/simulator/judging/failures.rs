@@ -3,6 +3,7 @@
 use cartwheel_check::{Attempt, Exemption, FailedGet, Failure, Outcome};
 use cartwheel_core::bucket::EffectiveProps;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::{ClientError, ClientOp, ClientRequest, Key, Needs, ReadOptions, Status};
 
 use super::disk_queues::Access;
@@ -72,6 +73,12 @@ impl Simulator<'_> {
         let is_member = |node: NodeIndex| {
             cluster.is_active(node.id()) && nodes[node].status().is_none_or(|status| status.serves())
         };
+        // A member that has handed everything over does not take new writes in the place of a failing disk.
+        let is_drained = |node: NodeIndex| {
+            cluster.status(node.id()) == Some(MemberStatus::Leaving)
+                && !cluster.ring.preference_list(key.token(), needs[0].n).nodes().contains(&node.id())
+                && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
+        };
         let partition = cluster.ring.partition(key.token());
         let rings = call.ring.iter().chain([&cluster.ring]);
         let homes: Vec<Vec<u32>> = match call.is_get {
@@ -89,7 +96,7 @@ impl Simulator<'_> {
             timeout_ns: request.timeout.unwrap_or(self.scenario.cluster.request_timeout).ns(),
             w: most(|needs| needs.total).into(),
             pw: most(|needs| if needs.sloppy { needs.homes } else { needs.homes.max(needs.total) }).into(),
-            members: self.select(is_member),
+            members: self.select(|node| is_member(node) && !is_drained(node)),
             offered_to: self.select(is_coordinator),
             full_fallbacks: self.select(|node| is_fallback(node) && has_met(KeyFact::NoRoom(node))),
             homes,
