@@ -205,6 +205,11 @@ impl PendingStorage {
         self.waiting.len() + self.unsynced.len()
     }
 
+    /// These scans change nothing, and their timers can fall together with any other one each time.
+    pub fn has_only_routine_scans(&self) -> bool {
+        self.waiters().all(|waiter| matches!(waiter, Waiter::ReapScan | Waiter::ExpiryScan))
+    }
+
     pub fn value_bytes(&self) -> u64 {
         self.value_bytes
     }

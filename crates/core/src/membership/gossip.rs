@@ -101,7 +101,7 @@ pub(crate) struct WorkInProgress {
     pub oldest_ring: Option<RingVersion>,
     /// This is true if another node coordinates puts for clients of this node.
     pub is_forwarding: bool,
-    /// This is true if the node has no data to hand over, no hints to deliver, and no storage operation in progress.
+    /// This is true if the node has no data to hand over, no hints to deliver, and no storage work besides its routine scans.
     pub is_drained: bool,
 }
 

@@ -586,7 +586,7 @@ impl Machines {
                         .then(RingVersion::default)
                         .or_else(|| self.oldest_ring()),
                     is_forwarding: self.forwards.running() + self.offers.waiting() > 0,
-                    is_drained: has_handed_over && cx.env.pending_storage.in_flight() == 0,
+                    is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
                 };
                 self.gossip.on_timer(cx, work);
                 self.serve_waiting_clients(cx);
