@@ -14,7 +14,8 @@
 //!   Riak's nodes, which ignore ids.
 //!
 //! If the client has drawn the id of a put or a delete itself, each attempt says how many earlier ones are in doubt. The nodes
-//! then let it replace those, even if they turn up after the value was deleted.
+//! then let it replace those, even if they turn up after the value was deleted. So such a write also leaves a node at which it has
+//! failed twice, because that node may be cut off from its peers.
 
 use std::io;
 use std::sync::Arc;
@@ -129,7 +130,9 @@ impl ClientInner {
             };
             let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
             in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
-            let must_stay = kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode;
+            let may_leave = call.repetition.is_some() && in_doubt > 1;
+            let must_stay =
+                kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode && !may_leave;
             pinned_node = must_stay.then_some(index);
             let pause = self.pause(attempt);
             let can_retry = match kind {

@@ -127,10 +127,10 @@ impl Node {
         self.machines.watch_clocks(cx);
         match input {
             NodeInput::Base(Input::Client(request)) => {
-                self.machines.on_client(cx, request, EmptyFallbacks::MayFill)
+                self.machines.on_client(cx, request, EmptyFallbacks::MayFill);
             }
             NodeInput::GetForWrite(request) => {
-                self.machines.on_client(cx, request, EmptyFallbacks::NeverCount)
+                self.machines.on_client(cx, request, EmptyFallbacks::NeverCount);
             }
             NodeInput::Base(Input::Admin(request)) => self.machines.on_admin(cx, request),
             NodeInput::Base(Input::Peer { from, message }) => self.machines.on_peer(cx, from, message),

@@ -32,7 +32,7 @@ struct Run {
     published: [u32; 3],
     /// The shares of lost adds that count as the same result.
     accepted: RangeInclusive<f64>,
-    /// This explains a result only if the adds of one side have failed.
+    /// This explains a result only if the adds of one side have failed, or with a lock, if only those are lost.
     why_fewer_are_lost: &'static str,
 }
 
@@ -54,7 +54,7 @@ const RUNS: [Run; 4] = [
         name: "partition, lock",
         has_lock: true,
         published: [1_985, 1_815, 6],
-        why_fewer_are_lost: "Riak counts a fallback's \"not found\" for R, and Cartwheel does not. So the side with one home fails its reads, and writes no rival value",
+        why_fewer_are_lost: "Both sides add, and the later value wins. So the adds of one side are lost, which are two or three fifths. Riak lost more than the partition explains",
         ..PARTITIONED
     },
     Run {
@@ -107,7 +107,9 @@ pub fn compare(clients: Option<u32>, lab: Lab<'_>) -> Result<Comparison, String>
         }
         if published.is_some() {
             let is_one_side_refused = acked < 0.7 * f64::from(ADDS);
-            loss = loss.between(run.accepted.clone()).explained(is_one_side_refused, run.why_fewer_are_lost);
+            let is_explained =
+                if run.has_lock { (0.35..=0.6).contains(&(lost / acked)) } else { is_one_side_refused };
+            loss = loss.between(run.accepted.clone()).explained(is_explained, run.why_fewer_are_lost);
         }
         losses.push(loss);
         others.push(row("acknowledged", acked, 0).published(published.map(|it| it[0])));

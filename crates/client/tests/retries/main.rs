@@ -393,3 +393,11 @@ async fn removals_carry_the_context_of_a_read() {
     let op = update.op.set_op.expect("the operation is for a set");
     assert_eq!((op.adds, op.removes), (vec!["bread".into()], vec!["milk".into()]));
 }
+
+#[tokio::test]
+async fn a_numbered_write_leaves_a_node_that_is_cut_off_from_its_peers() {
+    let cut_off = ScriptedNode::start(|_, _| Reply::error("timeout")).await;
+    let healthy = ScriptedNode::start(|_, _| put_reply()).await;
+    client(&[&cut_off, &healthy]).bucket("b").put("k", "v").await.expect("written");
+    assert_eq!([&cut_off, &healthy].map(|node| put_ids(node).len()), [2, 1]);
+}

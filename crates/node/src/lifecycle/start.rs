@@ -143,7 +143,6 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let standstills = Standstills::new(settings.core.request_timeout);
     let (tls, gate) = open_security(&settings)?;
     let watchers = watch(&tls, &gate);
-    let security = gate.shared.clone();
     let (completion_sender, completions) = mpsc::unbounded_channel();
     let opening = open_in_background(settings.clone(), completion_sender);
     let (boot, store) = degraded::serve_while_opening(&http, &settings, opening).await?;
@@ -157,15 +156,14 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (server_stop, server_signal) = StopSignal::channel();
     let file = &settings.file;
     let body_timeout = Duration::from_millis(file.body_timeout_ms);
-    let current_defaults =
-        CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
+    let defaults = CurrentDefaults::new(boot.cluster.as_ref().map_or(file.n, |it| it.homes_per_key()));
     let api = Arc::new(ClientApi {
         client_calls,
         node_requests,
         inspector: store.inspector(),
         damaged_files: Arc::clone(&settings.damaged_files),
         inspecting: Arc::new(Semaphore::new(1)),
-        defaults: current_defaults.clone(),
+        defaults: defaults.clone(),
         node: file.node.clone(),
         metrics: Metrics::new(),
         surveys: Semaphore::new(SURVEYS_MAX),
@@ -181,7 +179,7 @@ async fn bind_and_open(settings: Settings) -> Result<RunningNode, StartError> {
     let (roster, weak_api) = (peers.roster.clone(), Arc::downgrade(&api));
     let inbox = Inbox { credentials, roster, rejections, peer_inputs, api: weak_api };
     let inputs = Inputs { client_calls: calls, peer: messages, completions, requests, stop: server_signal };
-    let server = server(&settings, boot, store, peers, security, current_defaults, standstills);
+    let server = server(&settings, boot, store, peers, api.gate.shared.clone(), defaults, standstills);
     let address_of = |listener: &Option<TcpListener>| listener.as_ref().and_then(|it| it.local_addr().ok());
     let (https_address, pb_address) = (address_of(&https), address_of(&pb));
     let http_address = http.local_addr().unwrap_or(file.http);

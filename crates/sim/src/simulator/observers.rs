@@ -109,7 +109,7 @@ impl<'a> Audience<'a> {
         let NodeStep { node, now, cause, outputs, next } = step;
         match cause {
             StepCause::Start(config, boot) => {
-                on_event(NodeEvent::Born { node, config, boot, now, outputs, next })
+                on_event(NodeEvent::Born { node, config, boot, now, outputs, next });
             }
             StepCause::Input(input) => {
                 if let Some(input) = &input.to_base() {

@@ -378,7 +378,7 @@ impl Oracle {
             Output::Event(Event::OldDataKept) => self.on_old_data_kept(snapshot, node),
             Output::Event(Event::OldCopy { .. }) => self.on_old_copy(snapshot, node),
             Output::Event(Event::HintRefused { home, key }) => {
-                self.on_hint_refused(snapshot, node, *home, key)
+                self.on_hint_refused(snapshot, node, *home, key);
             }
             Output::Event(Event::PartitionRecovered { partition }) => {
                 self.recovery.on_partition_recovered(node, *partition);

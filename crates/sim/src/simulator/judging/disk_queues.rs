@@ -133,7 +133,7 @@ impl DiskQueues {
 fn add_period(periods: &mut Vec<RangeInclusive<u64>>, from_ns: u64, until_ns: u64) {
     match periods.last_mut() {
         Some(last) if *last.end() >= from_ns => {
-            *last = from_ns.min(*last.start())..=until_ns.max(*last.end())
+            *last = from_ns.min(*last.start())..=until_ns.max(*last.end());
         }
         _ => periods.push(from_ns..=until_ns),
     }

@@ -199,7 +199,7 @@ impl Facts {
                 self.peer(node, NodeIndex::from_id(*peer)).suspected_since_ns.get_or_insert(now_ns);
             }
             Output::Event(Event::Alive { node: peer }) => {
-                self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer))
+                self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
             }
             // The node begins as after a start.
             Output::Event(Event::OldDataKept) => {

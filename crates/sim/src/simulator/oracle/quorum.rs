@@ -430,10 +430,11 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_reply_of_a_fallback_does_not_count() {
+    fn an_empty_reply_of_a_fallback_counts_only_beside_a_home_or_a_copy() {
         let (some, none) = (siblings(&[version(dot(1, 1), &[], 1)]), Siblings::default());
         let stand_in = get(true, &[(1, &some), (4, &none)]);
-        assert!(read(&stand_in, &some, &[1, 4]).is_some());
+        assert_eq!(read(&stand_in, &some, &[1, 4]), None);
+        assert!(read(&get(true, &[(4, &none), (5, &none)]), &none, &[4, 5]).is_some());
         let home = get(true, &[(1, &some), (2, &none)]);
         assert_eq!(read(&home, &some, &[1, 2]), None);
         let strict = get(false, &[(1, &some), (2, &none)]);
