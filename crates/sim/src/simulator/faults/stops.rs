@@ -46,6 +46,9 @@ impl Simulator<'_> {
             let disk = &mut self.nodes[node].disk;
             disk.cluster = disk.cluster.take().map(|state| Arc::new(state.restored(node.id())));
             disk.stopped_cleanly = false;
+            if back.is_zero() {
+                self.inform(|oracle, snapshot| oracle.on_backup_restored(snapshot, node));
+            }
         }
         self.meter.count(Counter::ClusterRestores);
         Ok(())

@@ -85,6 +85,11 @@ impl Checkpoint {
                 truth.first_disputed(&held).into_iter().for_each(|write| checkpoint.keep(truth, write));
             }
         }
+        // The last write of a reaped key may have lost by its time against an earlier delete, which no disk shows any more.
+        checkpoint.floors.retain(|key, _| {
+            let key = &run.clients.keys()[*key];
+            states.contains_key(key) || run.oracle.findings.one_value.period(key).is_none()
+        });
         for (key, state) in run.clients.earlier_reads().filter(|(_, state)| !state.is_empty()) {
             states.entry(&run.clients.keys()[key]).or_default().push(state);
         }

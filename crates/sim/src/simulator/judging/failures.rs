@@ -80,7 +80,13 @@ impl Simulator<'_> {
                 && self.oracle.facts.had_disk_fault(call.sent_ns, call.node)
         };
         let partition = cluster.ring.partition(key.token());
-        let rings = call.ring.iter().chain([&cluster.ring]);
+        let has_met = |fact| !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact);
+        let is_coordinator = |node| has_met(KeyFact::PassedOn(call.node, node));
+        // A coordinator may know of new homes before the node that was asked.
+        let coordinators =
+            nodes.indexes().filter(|node| is_coordinator(*node)).filter_map(|node| nodes[node].status());
+        let rings =
+            call.ring.iter().chain([&cluster.ring]).chain(coordinators.map(|status| &status.cluster().ring));
         let homes: Vec<Vec<u32>> = match call.is_get {
             true => rings.map(|ring| numbers(ring.read_homes(partition, needs[0].n))).collect(),
             false => {
@@ -88,8 +94,7 @@ impl Simulator<'_> {
             }
         };
         let is_fallback = |node: NodeIndex| !homes.iter().flatten().any(|home| *home == node.number());
-        let has_met = |fact| !call.is_get && self.oracle.facts.has_happened(call.sent_ns, key, fact);
-        let is_coordinator = |node| has_met(KeyFact::PassedOn(call.node, node));
+
         Some(Failure {
             error: error.map_or_else(|| "the connection broke".into(), ToString::to_string),
             limit: self.reached_limit(call, request),

@@ -100,7 +100,10 @@ impl Simulator<'_> {
     fn ask_for_time_if_due(&mut self, node: NodeIndex, peer: NodeIndex) {
         let (asked_ns, asker, asked) = (self.agenda.now(), &self.nodes[node], &self.nodes[peer]);
         let is_due = asker.peer_clocks.due_ns.get(&peer).is_none_or(|due_ns| *due_ns <= asked_ns);
-        if node == peer || !is_due || asked.up_since(asked_ns).is_none() {
+        if node == peer
+            || !is_due
+            || [asker, asked].iter().any(|process| process.up_since(asked_ns).is_none())
+        {
             return;
         }
         let delays = [(node, peer), (peer, node)].map(|link| self.network.inquiry_delay(asked_ns, link));

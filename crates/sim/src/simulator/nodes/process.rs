@@ -141,6 +141,8 @@ impl Process {
         self.disk_free_at = 0;
         (self.timer_at, self.timer_for) = (None, None);
         self.started_ns = now_ns;
+        // A stop may have cut a suspension short, and the monotonic clock must run from now on.
+        self.clock.suspended_ns = self.clock.suspended_ns.min(now_ns);
         (self.paused_until_ns, self.updates_resume_ns) = (0, 0);
         self.down_until_ns = 0;
     }

@@ -53,6 +53,12 @@ impl Oracle {
         }
     }
 
+    /// All nodes are restored from backups. If that of `node` was made of an old copy, the backups are from different moments, and
+    /// no node can know what was reaped between them.
+    pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.excuse_reaped_writes(snapshot, node.id(), |_| true);
+    }
+
     /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         let saved = snapshot.disk(node).cluster.as_ref();

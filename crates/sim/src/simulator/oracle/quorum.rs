@@ -328,7 +328,15 @@ fn find_get_problem(
     // Without `notfound_ok`, the homes may all have nothing. The response is then empty, and R does not matter.
     let is_last_word = !notfound_ok && answer.siblings.is_empty();
     let needs = if is_last_word { QuorumNeeds { total: 0, homes: 0, ..*needs } } else { *needs };
-    let latest = |state: &Siblings| state.versions().iter().map(|version| version.written_at).max();
+    // The time of an attempt does not count once a later one has replaced it.
+    let latest = |state: &Siblings| {
+        let seen = answer.context().0;
+        let current = state
+            .versions()
+            .iter()
+            .filter(|it| seen.attempt_of(it.request) <= it.past.attempt_of(it.request));
+        current.map(|version| version.written_at).max()
+    };
     let has_copy = |by: &NodeId| {
         answers.iter().any(|(node, held)| node == by && !held.is_empty())
             || digests.iter().any(|(node, _)| node == by)
