@@ -65,6 +65,8 @@ pub(crate) struct Gets {
     planner: ReadPlanner,
     /// The last time at which each peer has refused a read.
     refused_at: BTreeMap<NodeId, Instant>,
+    /// The last time at which each peer has replied to a read that was over.
+    late_at: BTreeMap<NodeId, Instant>,
 }
 
 #[derive(Debug)]
@@ -311,7 +313,14 @@ impl Gets {
         self.advance(cx, op)
     }
 
+    pub fn on_late_reply(&mut self, cx: &Cx, from: NodeId) {
+        self.late_at.insert(from, cx.time());
+    }
+
     pub fn on_digest_reply(&mut self, cx: &mut Cx, from: NodeId, op: OpId, digest: Digest) -> CheckedPut {
+        if !self.contains(op) {
+            self.on_late_reply(cx, from);
+        }
         let get = self.running.get_mut(&op)?;
         if let Some(sent_at) = get.pending_since(from) {
             cx.foreground_access(sent_at);
@@ -340,12 +349,22 @@ impl Gets {
     }
 
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
+        let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let get = self.running.get_mut(&op)?;
         let timeouts = get.record_timeouts(cx, &mut self.planner);
         if get.caller.is_none() {
             // A state that was requested because of its digest may still be on its way. Without it, the homes that are
-            // behind would not be repaired.
-            if cx.time() < get.expires_at && get.reads.iter().any(|read| read.may_reply(cx)) {
+            // behind would not be repaired. Nor would a home that is always late, because it is distant.
+            let is_distant = |node| {
+                self.late_at
+                    .get(&node)
+                    .is_some_and(|at| cx.time().since(*at) < 4 * cx.env.config.request_timeout)
+                    && !cx.env.liveness.ignores_pings(node)
+            };
+            let is_expected = |read: &ReplicaRead| {
+                read.may_reply(cx) || (has_room && read.is_pending() && is_distant(read.node))
+            };
+            if cx.time() < get.expires_at && get.reads.iter().any(is_expected) {
                 get.timer_at = get.expires_at.min(cx.time() + cx.env.config.replica_timeout);
                 cx.arm(get.timer_at, Timer::Get(op));
             } else {

@@ -273,7 +273,10 @@ impl Puts {
         let is_final =
             put.request.was_refused || matches!(refusal, Refusal::TooDeep { .. } | Refusal::TooLarge { .. });
         if is_final || !put.slots.is_home(cx.me()) {
-            self.refuse(cx, op, ClientError::Refused(refusal));
+            // A fallback cannot know which elements the homes have.
+            let is_guess = !is_final && matches!(refusal, Refusal::NoElement(_) | Refusal::NoField(_));
+            let unread = ClientError::QuorumUnmet { quorum: crate::QuorumKind::Pr, needed: 1, got: 0 };
+            self.refuse(cx, op, if is_guess { unread } else { ClientError::Refused(refusal) });
             return Vec::new();
         }
         put.request.was_refused = true;

@@ -230,14 +230,22 @@ impl Machines {
     /// Reads the key of a change that the local data type has refused, and then applies the change again.
     pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
         let waiting = ConditionalPut { caller, condition: None, put: put.clone(), is_done: false };
-        if self.read_for_put(cx, waiting).is_err() {
-            self.puts.start(cx, caller, put);
+        if let Err(error) = self.read_for_put(cx, waiting) {
+            self.fail_unread_change(cx, caller, &put, error);
         }
+    }
+
+    /// Without the get, "no such element" could be wrong, and the client would take its remove for needless.
+    fn fail_unread_change(&self, cx: &mut Cx, caller: Caller, put: &PutRequest, error: ClientError) {
+        let error = if self.puts.knows(put) { put.timeout() } else { put.unless_in_doubt(error) };
+        answer_caller(cx, caller, Err(error));
     }
 
     /// Starts the get that must come before a put. It uses the default R.
     fn read_for_put(&mut self, cx: &mut Cx, put: ConditionalPut) -> Result<(), ClientError> {
-        let options = ReadOptions { n: Some(put.put.needs.n), ..ReadOptions::default() };
+        // While N is being raised, a get has fewer homes than a put.
+        let n = put.put.needs.n.min(cx.props_of_get(&put.put.key).n);
+        let options = ReadOptions { n: Some(n), ..ReadOptions::default() };
         let needs = GetNeeds::of(&options, &cx.props_of_get(&put.put.key))?;
         let (key, expires_at) = (put.put.key.clone(), put.put.expires_at);
         self.gets.admit(cx, &key, needs.needs)?;
@@ -249,12 +257,14 @@ impl Machines {
         let Some((conditional, result)) = checked else { return };
         let ConditionalPut { caller, condition, mut put, is_done } = *conditional;
         let Some(condition) = condition else {
-            // The local data type has refused the change. If the get has failed, or has found nothing new, it refuses
-            // the change again. Only a whole state may be merged.
-            if let Ok(Answer { siblings, seen: None, .. }) = result
-                && !siblings.is_empty()
-            {
-                cx.merge(put.key.clone(), siblings, None, Waiter::Ignored);
+            // The local data type has refused the change. If the get has found nothing new, it refuses the change again. Only a
+            // whole state may be merged.
+            match result {
+                Ok(Answer { siblings, seen: None, .. }) if !siblings.is_empty() => {
+                    cx.merge(put.key.clone(), siblings, None, Waiter::Ignored);
+                }
+                Ok(_) => {}
+                Err(error) => return self.fail_unread_change(cx, caller, &put, error),
             }
             return self.puts.start(cx, caller, put);
         };
@@ -447,6 +457,7 @@ impl Machines {
             }
             Some(Requester::Exchanges) => self.exchanges.on_read_reply(cx, op, result),
             Some(Requester::Rebuilder) => self.rebuilder.on_read_reply(cx, from, op, result),
+            None => self.gets.on_late_reply(cx, from),
             _ => {}
         }
     }

@@ -16,6 +16,8 @@ pub(crate) struct StoreQueue {
     /// The arrival time of each waiting request. The estimate assumes that they complete in this order.
     arrivals: VecDeque<Instant>,
     last_completion: Instant,
+    /// The last time at which the queue was empty.
+    empty_at: Instant,
     /// The store has recently needed this time for `completions` requests.
     busy_time: Duration,
     completions: u64,
@@ -28,6 +30,9 @@ impl StoreQueue {
     }
 
     pub fn on_request(&mut self, now: Instant) {
+        if self.arrivals.is_empty() {
+            self.empty_at = now;
+        }
         self.arrivals.push_back(now);
     }
 
@@ -53,7 +58,9 @@ impl StoreQueue {
         let Some(wait_max) = self.wait_max.filter(|_| length > work.sixteenths() as usize) else {
             return true;
         };
-        let limit = wait_max / 16 * work.sixteenths();
+        // A queue that was empty a moment ago may come from one batch of background work, which must not cost a client its request.
+        let is_fresh = work == Work::New && now.since(self.empty_at) < 2 * wait_max;
+        let limit = if is_fresh { wait_max } else { wait_max / 16 * work.sixteenths() };
         now.since(self.arrivals[0]) < limit / 2
             || self.busy_time.as_nanos() * (length as u128) < limit.as_nanos() * u128::from(self.completions)
     }

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use cartwheel_core::datatype::{Op, SetOp};
 use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Context;
-use cartwheel_core::{Condition, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{ClientError, ClientOp, Condition, Quorum, ReadOptions, WriteOptions};
 
 use crate::LONG;
 use crate::lab::TestCluster;
@@ -85,4 +86,35 @@ fn a_get_waits_for_distant_homes_although_they_are_suspected_between_their_messa
     assert_eq!(cluster.status(1).suspected().len(), 2);
     cluster.end_delays();
     assert_eq!(cluster.values(get), ["milk"]);
+}
+
+#[test]
+fn gets_repair_a_home_whose_replies_are_always_late() {
+    let mut cluster = cluster_without(&[]);
+    cluster.wipe(3);
+    for _ in 0..2 {
+        cluster.is_delayed = |from, _, message| from == 3 || matches!(message, Message::AntiEntropy(_));
+        cluster.get(1, Quorum::Default);
+        cluster.advance(crate::SHORT);
+        cluster.delayed.retain(|(.., message)| !matches!(message, Message::AntiEntropy(_)));
+        cluster.end_delays();
+    }
+    assert_eq!(cluster.disk(3).0, ["milk"]);
+}
+
+#[test]
+fn a_remove_does_not_say_that_an_element_is_missing_unless_enough_homes_have_said_so() {
+    for cut in [&[2, 3][..], &[1, 2, 3]] {
+        let mut cluster = TestCluster::new(5);
+        cluster.cut.extend(cut);
+        let op = Op::Set(SetOp { removes: vec!["milk".into()], ..SetOp::default() });
+        let remove =
+            cluster.ask(4, 1, ClientOp::Update { op, context: None, options: WriteOptions::default() });
+        cluster.advance(LONG);
+        let reply = cluster.reply(remove);
+        assert!(
+            matches!(reply, Some(Err(ClientError::QuorumUnmet { .. } | ClientError::Timeout { .. }))),
+            "{reply:?}"
+        );
+    }
 }

@@ -31,6 +31,8 @@ fn at_twice_the_capacity_the_cluster_serves_most_of_it_and_refuses_the_rest_quic
     let mut scenario: Scenario =
         STALL.replace("rate = 267", &format!("rate = {}", 2 * CAPACITY)).parse().unwrap();
     (scenario.duration, scenario.fault) = (Span::from_ms(10_000), Vec::new());
+    // Otherwise, many requests would wait for their own clients.
+    scenario.workload.clients = 10_000;
     let rows = outcomes(&scenario, &(5..10));
     let served = rows.iter().filter(|(outcome, _)| *outcome == "ok").count();
     let refused = rows.iter().filter(|(outcome, us)| *outcome == "overloaded" && *us < 50_000).count();

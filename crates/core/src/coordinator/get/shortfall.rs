@@ -24,8 +24,9 @@ impl ReplicaRead {
 
     /// Returns whether the get should wait for a reply without which it fails. A distant node seems down between its messages.
     fn may_reply_late(&self, cx: &Cx) -> bool {
-        let is_lost =
-            cx.silence_of(self.node) >= cx.env.config.request_timeout || cx.env.cluster.is_gone(self.node);
+        let is_lost = (cx.silence_of(self.node) >= cx.env.config.request_timeout
+            && cx.env.liveness.ignores_pings(self.node))
+            || cx.env.cluster.is_gone(self.node);
         self.reply.is_none() && !(self.seems_down(cx) && is_lost)
     }
 
