@@ -59,8 +59,8 @@ impl StoreQueue {
             return true;
         };
         // A queue that was empty a moment ago may come from one batch of background work, which must not cost a client its request.
-        let is_fresh = work == Work::New && now.since(self.empty_at) < 2 * wait_max;
-        let limit = if is_fresh { wait_max } else { wait_max / 16 * work.sixteenths() };
+        let is_fresh = work == Work::New && now.since(self.empty_at) < wait_max;
+        let limit = wait_max / 16 * if is_fresh { 12 } else { work.sixteenths() };
         now.since(self.arrivals[0]) < limit / 2
             || self.busy_time.as_nanos() * (length as u128) < limit.as_nanos() * u128::from(self.completions)
     }
