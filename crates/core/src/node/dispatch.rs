@@ -228,10 +228,10 @@ impl Machines {
     }
 
     /// Reads the key of a change that the local data type has refused, and then applies the change again.
-    pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: PutRequest) {
+    pub(super) fn read_for_refused_put(&mut self, cx: &mut Cx, caller: Caller, put: &PutRequest) {
         let waiting = ConditionalPut { caller, condition: None, put: put.clone(), is_done: false };
         if let Err(error) = self.read_for_put(cx, waiting) {
-            self.fail_unread_change(cx, caller, &put, error);
+            self.fail_unread_change(cx, caller, put, error);
         }
     }
 

@@ -207,7 +207,7 @@ impl Machines {
             }
             (Ok(Err(UpdateError::Mutation(refusal))), Waiter::Put(op)) => {
                 for (caller, put) in self.puts.on_refused(cx, op, refusal) {
-                    self.read_for_refused_put(cx, caller, put);
+                    self.read_for_refused_put(cx, caller, &put);
                 }
             }
             (Ok(Err(UpdateError::SiblingsTooLarge { bytes })), Waiter::Put(op)) => {
