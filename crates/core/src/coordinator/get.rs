@@ -723,6 +723,10 @@ impl Get {
     }
 
     fn repair(&self, cx: &mut Cx, node: NodeId) {
+        // This node may have handed the key over since the get began, and would then keep the new copy for ever.
+        if node == cx.me() && !cx.is_home(&self.key) {
+            return;
+        }
         let (key, siblings) = (self.key.clone(), self.merged.clone());
         cx.event(Event::ReadRepair { key: key.clone(), node });
         if node == cx.me() {

@@ -87,6 +87,13 @@ impl RingChange {
     fn check(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, node: NodeId, findings: &mut Findings) {
         let since_ns = self.began_ns;
         for (old, key, state) in &self.records {
+            // A write that the run has forgotten has left all disks, and nothing tells any more what has replaced it.
+            let is_forgotten = |version| {
+                snapshot.truth.of_version(version).is_some_and(|write| snapshot.truth.is_forgotten(write))
+            };
+            let state = &Siblings::from_versions(
+                state.versions().iter().filter(|it| !is_forgotten(*it)).cloned().collect(),
+            );
             let is_still_there = !losses.is_lost_since(since_ns, *old, key)
                 && covers(snapshot.truth, snapshot.disk(*old).read(key), state);
             if !is_still_there || is_gone(snapshot, *old) {
