@@ -329,8 +329,11 @@ fn a_refusal_is_certain_because_silent_nodes_have_only_had_an_offer() {
     cluster.advance(SHORT);
     assert_eq!(cluster.reply(passed_on), cluster.reply(refused), "n2 refuses");
     let mut cluster = TestCluster::new(5);
+    cluster.data_type_bytes_max = Some(1);
+    cluster.restart(5);
     cluster.cut.extend(1..=4);
-    let own = cluster.ask(5, 79, remove());
+    let op = Op::Set(SetOp { adds: vec!["milk".into()], removes: vec![] });
+    let own = cluster.ask(5, 79, ClientOp::Update { op, context: None, options: WriteOptions::default() });
     cluster.advance(LONG);
     assert!(matches!(cluster.reply(own), Some(Err(ClientError::Refused(_)))), "n5 itself refuses");
 }
