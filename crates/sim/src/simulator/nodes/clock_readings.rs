@@ -33,7 +33,7 @@ pub(crate) struct Measurement {
     pub peer: Clock,
 }
 
-/// What a process has measured since its start.
+/// A process keeps these measurements until it stops.
 #[derive(Debug, Default)]
 pub(crate) struct PeerClocks {
     pub last: BTreeMap<NodeIndex, Measurement>,
