@@ -141,10 +141,12 @@ impl<'a> Director<'a> {
             Action::Start { .. } => {}
             Action::Resume { node, .. } => cluster.nodes[node].resume(),
             Action::EndLinkFault(links, link_fault) => {
+                let began_ns = self.client_tasks.now_ns();
                 cluster
                     .network
                     .remove_fault(&links, link_fault)
                     .map_err(PlayError::machine("restoring links"))?;
+                self.outages.on_link_fault_end(&links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
             }
             Action::FreeDisk { node } => cluster.nodes[node].free_disk(),
             Action::CheckNodes => {
@@ -320,27 +322,19 @@ impl<'a> Director<'a> {
             self.fault_log.record_skipped("loss", NO_DETOUR);
             return Ok(());
         }
-        self.add_link_fault(
-            &self.links(|_, _| true),
-            LinkFault::Lossy { per_million },
-            self.scenario.duration,
-        )?;
+        self.add_link_fault(&self.links(|_, _| true), LinkFault::Lossy { per_million })?;
         self.fault_log.record_injected("loss");
         Ok(())
     }
 
-    fn add_link_fault(
-        &mut self,
-        links: &[Link],
-        link_fault: LinkFault,
-        lasts: Span,
-    ) -> Result<(), PlayError> {
-        let now_ns = self.client_tasks.now_ns();
-        self.outages.on_link_fault(links, link_fault, &(now_ns..=now_ns + lasts.ns()));
+    fn add_link_fault(&mut self, links: &[Link], link_fault: LinkFault) -> Result<(), PlayError> {
+        let began_ns = self.client_tasks.now_ns();
         self.test_cluster
             .network
             .add_fault(links, link_fault)
-            .map_err(PlayError::machine("injecting link faults"))
+            .map_err(PlayError::machine("injecting link faults"))?;
+        self.outages.on_link_fault(links, link_fault, &(began_ns..=self.client_tasks.now_ns()));
+        Ok(())
     }
 
     fn inject_link_fault(&mut self, fault: &Fault) -> Result<InjectionResult, PlayError> {
@@ -370,7 +364,7 @@ impl<'a> Director<'a> {
         if links.is_empty() {
             return Ok(InjectionResult::NoTarget);
         }
-        self.add_link_fault(&links, link_fault, *lasts)?;
+        self.add_link_fault(&links, link_fault)?;
         self.schedule_after(*lasts, Action::EndLinkFault(links, link_fault));
         Ok(InjectionResult::Injected)
     }
@@ -422,7 +416,9 @@ impl<'a> Director<'a> {
 
     async fn end_all_faults(&mut self) -> Result<(), PlayError> {
         let cluster = &mut self.test_cluster;
+        let began_ns = self.client_tasks.now_ns();
         cluster.network.clear_faults().map_err(PlayError::machine("restoring links"))?;
+        self.outages.on_healed_network(&(began_ns..=self.client_tasks.now_ns()));
         for number in 0..cluster.nodes.len() {
             cluster.nodes[number].free_disk();
             cluster.nodes[number].resume();

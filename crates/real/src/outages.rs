@@ -52,14 +52,38 @@ impl OutageLog {
         }
     }
 
-    pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, period: &RangeInclusive<u64>) {
-        let is_total = matches!(fault, LinkFault::Cut);
-        let outage = |(from, to): &Link| Outage {
-            part: Part::Link(from + 1, to + 1),
-            period: period.clone(),
-            is_total,
-        };
-        self.outages.extend(links.iter().map(outage));
+    /// The links fail one after the other, so each may still work during `injection`.
+    pub fn on_link_fault(&mut self, links: &[Link], fault: LinkFault, injection: &RangeInclusive<u64>) {
+        for part in links.iter().map(part_of) {
+            self.outages.push(Outage { part, period: injection.clone(), is_total: false });
+            self.outages.push(Outage {
+                part,
+                period: *injection.end()..=u64::MAX,
+                is_total: fault == LinkFault::Cut,
+            });
+        }
+    }
+
+    /// Each link works again from some moment of `removal` on.
+    pub fn on_link_fault_end(&mut self, links: &[Link], fault: LinkFault, removal: &RangeInclusive<u64>) {
+        for part in links.iter().map(part_of) {
+            let lasts = |it: &&mut Outage| {
+                (it.part, it.is_total, *it.period.end()) == (part, fault == LinkFault::Cut, u64::MAX)
+            };
+            if let Some(outage) = self.outages.iter_mut().rfind(lasts) {
+                outage.period = *outage.period.start()..=*removal.start();
+            }
+            self.outages.push(Outage { part, period: removal.clone(), is_total: false });
+        }
+    }
+
+    /// All links work again from some moment of `removal` on.
+    pub fn on_healed_network(&mut self, removal: &RangeInclusive<u64>) {
+        let lasts = |it: &&mut Outage| matches!(it.part, Part::Link(..)) && *it.period.end() == u64::MAX;
+        for outage in self.outages.iter_mut().filter(lasts) {
+            outage.period = *outage.period.start()..=*removal.start();
+        }
+        self.outages.push(Outage { part: Part::Network, period: removal.clone(), is_total: false });
     }
 
     /// `successes` has the node and the time of each request that succeeded. A node is back with its first success.
@@ -84,6 +108,10 @@ impl OutageLog {
             });
         self.outages.iter().cloned().chain(starting).chain(spares).collect()
     }
+}
+
+fn part_of((from, to): &Link) -> Part {
+    Part::Link(from + 1, to + 1)
 }
 
 /// Nobody outside sees the queues of a node. So its refusal for overload counts only if, within one timeout of it, some write
@@ -128,6 +156,16 @@ mod tests {
         let outages = log.outages(&scenario, &[(2, 5), (1, 70), (2, 90), (2, 80)]);
         let periods: Vec<_> = outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
         assert_eq!(periods, [(10..=12, false), (12..=60, true), (60..=80, false)]);
+    }
+
+    #[test]
+    fn a_link_is_certainly_cut_only_between_the_injection_and_the_removal() {
+        let mut log = OutageLog::default();
+        log.on_link_fault(&[(0, 1)], LinkFault::Cut, &(10..=30));
+        log.on_link_fault_end(&[(0, 1)], LinkFault::Cut, &(70..=90));
+        let periods: Vec<_> =
+            log.outages.into_iter().map(|outage| (outage.period, outage.is_total)).collect();
+        assert_eq!(periods, [(10..=30, false), (30..=70, true), (70..=90, false)]);
     }
 
     #[test]
