@@ -33,7 +33,7 @@ END
 cat >"$work/src/lib.rs" <<'END'
 #[unsafe(no_mangle)]
 pub extern "C" fn digest(seed: u64) -> *const u8 {
-    cartwheel_sim::run(&cartwheel_sim::swarm::scenario(seed), seed).trace_digest.leak().as_ptr()
+    cartwheel_sim::swarm::file(seed).run(seed).trace_digest.leak().as_ptr()
 }
 END
 cp Cargo.lock "$work"
