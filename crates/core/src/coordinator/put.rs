@@ -373,7 +373,7 @@ impl Puts {
         }
         // A put with a long timeout must not hold up a ring change.
         let is_overdue = cx.time().since(put.started_at) >= cx.env.config.request_timeout;
-        let silent_nodes = put.must_move_fallback(cx).then(|| put.slots.silent_nodes());
+        let silent_nodes = put.must_move_fallback(cx);
         if (is_overdue || put.next_needs().is_some()) && self.follow_changes(cx, op) {
             return Vec::new();
         }

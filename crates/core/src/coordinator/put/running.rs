@@ -162,12 +162,18 @@ impl Put {
         self.callers.iter().any(|waiting| cx.is_urgent(self.started_at, waiting.expires_at))
     }
 
-    /// Returns whether the put must begin anew, so that a fallback can stand in for another home. Within one put it cannot,
-    /// because its reply does not name its hint. This happens only once, or slow nodes might never count.
-    pub fn must_move_fallback(&self, cx: &Cx) -> bool {
-        !self.has_moved_fallback
-            && cx.time() >= self.repetition.0
-            && self.slots.has_misplaced_fallback(|node| cx.env.is_unavailable(node))
+    /// Returns the nodes to avoid if the put must begin anew, so that a fallback can stand in for another home. Within one put it
+    /// cannot, because its reply does not name its hint. Unless enough nodes have answered, this happens only once, or slow nodes
+    /// might never count.
+    pub fn must_move_fallback(&self, cx: &Cx) -> Option<Vec<NodeId>> {
+        if cx.time() < self.repetition.0 {
+            return None;
+        }
+        self.slots.nodes_to_do_without(self.request.needs.total).or_else(|| {
+            let may_help = !self.has_moved_fallback
+                && self.slots.has_misplaced_fallback(|node| cx.env.is_unavailable(node));
+            may_help.then(|| self.slots.silent_nodes())
+        })
     }
 
     /// Returns whether an earlier attempt or another coordinator may have executed the put.

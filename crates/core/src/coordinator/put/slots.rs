@@ -24,6 +24,8 @@ pub(super) struct Slots {
     hint_refusals: Vec<NodeId>,
     /// The same fallbacks, even after they were asked again. A further refusal may be a late one of the write with the hint.
     full_fallbacks: Vec<NodeId>,
+    /// The fallbacks that have stored the write, with or without a vote.
+    holding_fallbacks: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -155,6 +157,24 @@ impl Slots {
             && self.nodes_asked.iter().any(is_spare)
     }
 
+    /// Returns all nodes that have not answered, if those that have would give `total` votes with a slot each.
+    pub fn nodes_to_do_without(&self, total: u8) -> Option<Vec<NodeId>> {
+        let votes = |node: &NodeId| self.slots.iter().any(|slot| slot.voter == Some(*node));
+        let has_answered = |node: &NodeId| {
+            votes(node) || self.holding_fallbacks.contains(node) || self.full_fallbacks.contains(node)
+        };
+        let is_spare = |(node, home): &&(NodeId, NodeId)| {
+            has_answered(node)
+                && !votes(node)
+                && self.slots.iter().any(|slot| slot.home == *home && slot.voter.is_some())
+        };
+        let voters = self.slots.iter().filter(|slot| slot.voter.is_some()).count();
+        let spares = self.nodes_asked.iter().filter(is_spare).count();
+        let involved = self.nodes_asked.iter().flat_map(|(node, home)| [*node, *home]);
+        (self.are_settled() && (voters + 1..=voters + spares).contains(&usize::from(total)))
+            .then(|| involved.filter(|node| !has_answered(node)).collect())
+    }
+
     /// Returns the homes that have not voted, and the fallbacks that have not voted for them.
     pub fn silent_nodes(&self) -> Vec<NodeId> {
         let open = self.slots.iter().filter(|slot| slot.voter != Some(slot.home));
@@ -188,6 +208,9 @@ impl Slots {
 
     /// Records that `node` durably holds the write, and a hint if it is not a home. This settles its slot.
     pub fn record_stored(&mut self, node: NodeId) {
+        if !self.is_home(node) && !self.holding_fallbacks.contains(&node) {
+            self.holding_fallbacks.push(node);
+        }
         if let Some(slot) = self.slot_of(node) {
             slot.has_replied = true;
             slot.is_settled = true;
