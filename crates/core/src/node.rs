@@ -173,6 +173,11 @@ impl<'a> Status<'a> {
         self.node.env.awaits_clocks(now)
     }
 
+    /// Returns whether the request of `call` has not begun, because it waits for the node's start or for readings.
+    pub fn is_waiting(&self, call: crate::id::CallId) -> bool {
+        self.node.machines.waiting_clients.iter().any(|(request, ..)| request.call == call)
+    }
+
     /// Returns the cluster's state as this node knows it: members, ring, staged changes and properties.
     pub fn cluster(&self) -> &'a Cluster {
         &self.node.env.cluster

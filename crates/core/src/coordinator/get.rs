@@ -313,6 +313,15 @@ impl Gets {
         self.advance(cx, op)
     }
 
+    /// Repeats the open reads of `node`, whose replies have not counted so far.
+    pub fn read_again_from(&self, cx: &mut Cx, node: NodeId) {
+        for (&op, get) in &self.running {
+            if get.reads.iter().any(|read| read.node == node && read.is_pending()) {
+                cx.send(node, Message::Replica(ReplicaMessage::Read { op, key: get.key.clone() }));
+            }
+        }
+    }
+
     pub fn on_late_reply(&mut self, cx: &Cx, from: NodeId) {
         self.late_at.insert(from, cx.time());
     }

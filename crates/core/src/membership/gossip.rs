@@ -510,8 +510,8 @@ impl Gossip {
             && cx.env.cluster.ring.phase().is_none()
             && member.progress.seen == version
             && !cx.env.cluster.ring.members().contains(&me)
-            && work.is_drained;
-        if self.is_closing && work.oldest_ring.is_none() && !work.is_forwarding {
+            && (work.is_drained || self.is_closing);
+        if self.is_closing && work.is_drained && work.oldest_ring.is_none() && !work.is_forwarding {
             self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
         }
     }

@@ -1,9 +1,11 @@
 //! Lets client requests wait for readings of the peers' clocks, after a start and after a jump of this node's clock.
 
 use super::Machines;
+use crate::boundary::ClientRequest;
 use crate::clocks::ClockReading;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
+use crate::time::Instant;
 
 impl Machines {
     /// Call this before each input. After a start, the wait counts from the input that makes the node ready.
@@ -16,13 +18,23 @@ impl Machines {
         }
     }
 
-    /// Returns whether requests have to wait. If so, a timer ends the wait.
-    pub(super) fn wait_for_clocks(&mut self, cx: &mut Cx) -> bool {
-        let must_wait = cx.env.awaits_clocks(cx.now);
-        if must_wait {
-            cx.rearm(&mut self.clocks_timer_at, cx.env.clocks.wait_ends_at, Timer::Clocks);
+    /// Returns whether `request` has to wait. If so, a timer ends the wait. The request keeps most of its time for its work.
+    pub(super) fn wait_for_clocks(
+        &mut self,
+        cx: &mut Cx,
+        request: &ClientRequest,
+        expires_at: Instant,
+    ) -> bool {
+        if !cx.env.awaits_clocks(cx.now) {
+            return false;
         }
-        must_wait
+        let timeout = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout)).since(cx.time());
+        let spare_time = expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3);
+        let ends_at = cx.env.clocks.wait_ends_at.min(cx.time() + spare_time);
+        if ends_at > cx.time() && self.clocks_timer_at.is_none_or(|at| at > ends_at) {
+            cx.rearm(&mut self.clocks_timer_at, ends_at, Timer::Clocks);
+        }
+        ends_at > cx.time()
     }
 
     pub(super) fn on_clock_reading(&mut self, cx: &mut Cx, reading: ClockReading) {

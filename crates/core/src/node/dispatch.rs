@@ -102,7 +102,7 @@ impl Machines {
         if let Err(error) = self.admit(cx) {
             return cx.reply(call, Err(error));
         }
-        if self.gossip.serves(cx.env) && !self.wait_for_clocks(cx) {
+        if self.gossip.serves(cx.env) && !self.wait_for_clocks(cx, &request, expires_at) {
             return self.serve(cx, request, votes, expires_at);
         }
         let may_serve_soon = cx.env.cluster.is_active(cx.me());
@@ -316,9 +316,13 @@ impl Machines {
         for (request, ..) in self.waiting_clients.extract_if(.., |(.., expires_at)| *expires_at <= now) {
             cx.reply(request.call, Err(ClientError::Timeout { needed: 1, got: 0 }));
         }
-        if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env) && !self.wait_for_clocks(cx) {
+        if !self.waiting_clients.is_empty() && self.gossip.serves(cx.env) {
             for (request, votes, expires_at) in core::mem::take(&mut self.waiting_clients) {
-                self.serve(cx, request, votes, expires_at);
+                if self.wait_for_clocks(cx, &request, expires_at) {
+                    self.waiting_clients.push((request, votes, expires_at));
+                } else {
+                    self.serve(cx, request, votes, expires_at);
+                }
             }
         }
     }
@@ -362,7 +366,11 @@ impl Machines {
             },
             Message::Membership(message) => {
                 let known = Arc::clone(&cx.env.cluster);
+                let was_compared = self.gossip.is_compared_with(cx.env, from);
                 self.gossip.on_message(cx, from, message);
+                if !was_compared && self.gossip.is_compared_with(cx.env, from) {
+                    self.gets.read_again_from(cx, from);
+                }
                 self.start_over_when_safe(cx);
                 self.reject_waiting_clients(cx, &known);
                 self.serve_waiting_clients(cx);
@@ -430,6 +438,9 @@ impl Machines {
             ReplicaMessage::Confirm { op, key, digest } => {
                 ReplicaServer::on_confirm(cx, from, op, key, digest);
             }
+            // The peer's vote would make a value of this node look current, which may have been deleted and reaped.
+            ReplicaMessage::ReadReply { op, result: Ok(_) } | ReplicaMessage::DigestReply { op, .. }
+                if !self.gossip.has_compared_with(cx, from) && self.gets.contains(op) => {}
             ReplicaMessage::ReadReply { op, result } => self.on_read_reply(cx, from, op, result),
             ReplicaMessage::DigestReply { op, digest } => {
                 let checked = self.gets.on_digest_reply(cx, from, op, digest);

@@ -95,13 +95,16 @@ impl Gossip {
     /// Checks whether this node may show its data to `peer`, and take over its fence. A node that has started beside
     /// silent members may be an old copy, so it first compares states with each that turns up.
     pub fn has_compared_with(&mut self, cx: &mut Cx, peer: NodeId) -> bool {
-        let has_compared = self.is_known_to_majority
-            || cx.env.boot.cluster.is_none()
-            || self.startup.compared_with.contains(&peer);
+        let has_compared = self.is_compared_with(cx.env, peer);
         if !has_compared && self.is_ready() && self.peers_to_greet.insert(peer) {
+            self.send_digest(cx, peer);
             self.gossip_soon(cx);
         }
         has_compared
+    }
+
+    pub fn is_compared_with(&self, env: &Env, peer: NodeId) -> bool {
+        self.is_known_to_majority || env.boot.cluster.is_none() || self.startup.compared_with.contains(&peer)
     }
 
     /// Handles a rejection by `from`, which listens to another boot of this node. A node that already takes part

@@ -54,7 +54,7 @@ struct PeerFacts {
     suspected_since_ns: Option<u64>,
     /// The peer's state of the cluster has arrived since the start. Before that, the node may be an old copy for all it knows.
     is_compared: bool,
-    /// The last time at which the node withheld its data for that reason, or because it took no part in the cluster.
+    /// The last time at which the node's data could not count at the peer: one of them had yet to compare, or the node took no part.
     withheld_ns: Option<u64>,
 }
 
@@ -165,6 +165,13 @@ impl Facts {
         let Input::Peer { from, message } = input else { return };
         let from = NodeIndex::from_id(*from);
         self.end_suspicion(now_ns, node, from);
+        if let Message::Replica(ReplicaMessage::ReadReply { .. } | ReplicaMessage::DigestReply { .. }) =
+            message
+            && snapshot.processes[node.position()].starts > 1
+            && !self.peer(node, from).is_compared
+        {
+            self.peer(from, node).withheld_ns = Some(now_ns);
+        }
         let Message::Membership(message) = message else { return };
         self.peer(node, from).is_compared |= match message {
             MembershipMessage::State { cluster, .. } => cluster.is_same_cluster(status.cluster()),

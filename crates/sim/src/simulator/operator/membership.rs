@@ -139,11 +139,10 @@ impl Operator {
         }
         self.schedule_attempt(console.agenda, task, RETRY_NS);
         let MembershipTask { node: subject, ref change, .. } = self.tasks[task];
-        let at = console
-            .nodes
-            .serving()
-            .into_iter()
-            .find(|node| *node != subject || matches!(change, Change::Reshare(_)));
+        let is_last =
+            console.nodes[subject].status().is_some_and(|it| it.cluster().active().eq([subject.id()]));
+        let may_ask_subject = matches!(change, Change::Reshare(_)) || (is_last && *change == Change::Leave);
+        let at = console.nodes.serving().into_iter().find(|node| *node != subject || may_ask_subject);
         let (at, op) = (at?, self.tasks[task].op()?);
         let call = console.calls.next_id();
         self.tasks[task].call = Some(call);

@@ -17,6 +17,7 @@ use super::one_value::Missing;
 use super::reaped_tombstones::ReapedTombstones;
 use super::replica_requests::ReplicaRequests;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
+use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 use crate::simulator::workload::Truth;
 
@@ -62,7 +63,7 @@ struct PendingGet {
 
 #[derive(Debug, Default)]
 pub struct QuorumOracle {
-    /// The requests that have arrived at a node before it served.
+    /// The requests that may have to wait for the start of their node, or for readings of clocks.
     waiting: BTreeMap<(NodeId, CallId), ClientOp>,
     puts: BTreeMap<(NodeId, CallId), PendingPut>,
     /// The time at which each put was first received. A repeated put may join an attempt that runs since then.
@@ -85,7 +86,8 @@ impl QuorumOracle {
     ) {
         let (at_ns, key) = (snapshot.at_ns, request.key.clone());
         let Some(status) = snapshot.status(node) else { return };
-        if !status.serves() {
+        if !status.serves() || snapshot.processes[NodeIndex::from_id(node).position()].config.compares_clocks
+        {
             self.waiting.insert((node, request.call), request.op.clone());
         }
         let (needs, notfound_ok) = needs_of(&request.op, &props_of(&request.op, &status, &key));
@@ -101,13 +103,17 @@ impl QuorumOracle {
         }
     }
 
-    /// Determines what the requests need that have waited for `node` to serve. It may have learnt other properties meanwhile.
+    /// Determines what the requests need that `node` has begun after a wait. It may have learnt other properties meanwhile.
     pub fn end_waits(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.waiting.is_empty() {
             return;
         }
         let Some(status) = snapshot.status(node).filter(|status| status.serves()) else { return };
-        for (call, op) in self.waiting.extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |_, _| true) {
+        for (call, op) in
+            self.waiting.extract_if((node, CallId(0))..=(node, CallId(u64::MAX)), |(_, call), _| {
+                !status.is_waiting(*call)
+            })
+        {
             let needs_now = |key: &Key| needs_of(&op, &props_of(&op, &status, key));
             if let Some(put) = self.puts.get_mut(&call) {
                 put.needs = needs_now(&put.key).0;
