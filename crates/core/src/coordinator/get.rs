@@ -78,7 +78,7 @@ struct Get {
     caller: Option<GetCaller>,
     tally: Tally,
     not_found: NotFoundRules,
-    /// The bucket's policy when the get began.
+    /// The policy by which `merged` was made.
     policy: Policy,
     reads: Vec<ReplicaRead>,
     /// The homes that the read policy lets wait, in the order in which they are asked.
@@ -360,6 +360,7 @@ impl Gets {
     pub fn on_timer(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
         let has_room = self.running.len() < cx.env.config.requests_max as usize / 8;
         let get = self.running.get_mut(&op)?;
+        get.follow_policy(cx);
         let timeouts = get.record_timeouts(cx, &mut self.planner);
         if get.caller.is_none() {
             // A state that was requested because of its digest may still be on its way. Without it, the homes that are
@@ -412,6 +413,7 @@ impl Gets {
 
     fn advance(&mut self, cx: &mut Cx, op: OpId) -> CheckedPut {
         let get = self.running.get_mut(&op)?;
+        get.follow_policy(cx);
         get.resolve_digests(cx, op);
         get.fill_quorum(cx);
         let mut checked = None;
@@ -485,6 +487,16 @@ fn home_counts(cx: &Cx, key: &Key, n: u8) -> Option<RangeInclusive<u8>> {
 }
 
 impl Get {
+    /// Merges the replies anew if the bucket's policy has changed. A late reply can contain siblings that the old one would hide.
+    fn follow_policy(&mut self, cx: &Cx) {
+        let policy = cx.policy(&self.key);
+        if policy != self.policy {
+            let states = self.reads.iter().filter_map(|read| read.reply.as_ref()?.as_ref().ok());
+            self.merged = states.fold(Siblings::default(), |merged, state| merged.merge(state, policy));
+            self.policy = policy;
+        }
+    }
+
     fn read_from_home(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         self.send_read(cx, op, home, Role::Home);
         if home != cx.me() && cx.env.is_unavailable(home) {

@@ -360,7 +360,11 @@ impl Puts {
     pub fn on_record_missing(&mut self, cx: &mut Cx, op: OpId, home: NodeId) {
         let Some(put) = self.running.get(&op) else { return };
         let Some((siblings, _)) = &put.new_state else { return self.on_hint_failed(cx, op, home) };
-        let merge = Update::Merge { siblings: siblings.clone(), owed: Some(home), policy: put.policy };
+        let merge = Update::Merge {
+            siblings: siblings.clone(),
+            owed: Some(home),
+            policy: cx.policy(&put.request.key),
+        };
         cx.apply(put.request.key.clone(), merge, Waiter::PutHint { op, home });
     }
 

@@ -98,3 +98,16 @@ fn a_get_finds_what_was_written_before_the_bucket_got_fewer_homes() {
     let read = cluster.get(1, Quorum::Default);
     assert_eq!(cluster.values(read), ["bread"]);
 }
+
+#[test]
+fn a_slow_get_shows_the_siblings_that_its_bucket_has_begun_to_keep() {
+    let mut cluster = TestCluster::new(5);
+    set(&mut cluster, &[1, 2, 3, 4, 5], &policy(false, false));
+    cluster.is_delayed = |from, _, _| from == 4;
+    let get = cluster.get(4, Quorum::Default);
+    set(&mut cluster, &[1, 2, 3, 4, 5], &policy(true, false));
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.put(2, "bread", Context::EMPTY);
+    cluster.end_delays();
+    assert_eq!(cluster.values(get).len(), 2);
+}

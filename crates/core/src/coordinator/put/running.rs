@@ -335,19 +335,20 @@ impl Put {
                 None if home != cx.me() && !needs_vote && !cx.may_store_hint(home, key) => {
                     self.slots.record_missing_hint(home);
                 }
-                None => cx.apply(key.clone(), self.local_hint(cx.me(), home), Waiter::PutHint { op, home }),
+                None => cx.apply(key.clone(), self.local_hint(cx, home), Waiter::PutHint { op, home }),
             }
         }
     }
 
     /// Returns the update that stores a hint for `home` on this node. It includes the state, unless the store has issued the dot
     /// and so has the write for certain. If this node itself is that home, it needs only the state.
-    fn local_hint(&self, me: NodeId, home: NodeId) -> Update {
+    fn local_hint(&self, cx: &Cx, home: NodeId) -> Update {
+        let me = cx.me();
         match &self.new_state {
             Some((siblings, _)) if self.ticket.is_none() || home == me => Update::Merge {
                 siblings: siblings.clone(),
                 owed: (home != me).then_some(home),
-                policy: self.policy,
+                policy: cx.policy(&self.request.key),
             },
             _ => Update::Owe { home },
         }
