@@ -506,12 +506,12 @@ impl Gossip {
                 cluster.members.update(me, |member| member.progress = progress);
             });
         }
-        self.is_closing = member.status == MemberStatus::Leaving
-            && cx.env.cluster.ring.phase().is_none()
-            && member.progress.seen == version
-            && !cx.env.cluster.ring.members().contains(&me)
-            && (work.is_drained || self.is_closing);
-        if self.is_closing && work.is_drained && work.oldest_ring.is_none() && !work.is_forwarding {
+        let is_relieved =
+            member.status == MemberStatus::Leaving && !cx.env.cluster.ring.members().contains(&me);
+        let is_done =
+            cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
+        self.is_closing = is_relieved && (is_done || self.is_closing);
+        if self.is_closing && is_done && work.oldest_ring.is_none() && !work.is_forwarding {
             self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
         }
     }

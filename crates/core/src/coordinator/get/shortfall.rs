@@ -95,7 +95,13 @@ impl Get {
     ) -> Option<Result<Answer, ClientError>> {
         let homes = || self.reads.iter().filter(|read| read.role == Role::Home);
         let refusals = homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded))).count();
-        if !self.tally.is_met() && are_too_many(refusals, self.tally.needs()) && cx.has_backlog() {
+        // One of several homes may only be starting.
+        let may_be_replaced = refusals == 1 && self.tally.needs().n > 1;
+        if !self.tally.is_met()
+            && are_too_many(refusals, self.tally.needs())
+            && cx.has_backlog()
+            && !(may_be_replaced && cx.take_extra_work())
+        {
             return Some(Err(cx.too_many_values()));
         }
         if self.reads.iter().any(|read| read.may_reply(cx)) {

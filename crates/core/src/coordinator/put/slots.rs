@@ -290,7 +290,9 @@ impl Slots {
 
     /// Records that `node` has too much work, or too many hints to store another one.
     pub fn record_overload(&mut self, node: NodeId) {
-        if self.pending_write(node).flatten().is_some() {
+        if self.pending_write(node).flatten().is_some()
+            || !(self.is_home(node) || self.full_fallbacks.contains(&node))
+        {
             self.hint_refusals.push(node);
             self.full_fallbacks.push(node);
         }
