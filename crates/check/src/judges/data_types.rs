@@ -10,8 +10,11 @@ use crate::observations::{Change, KeyHistory, Reading, Write};
 /// With up to this many increments of unknown outcome, the judge tries all sums. With more, it checks the bounds.
 const UNKNOWN_MAX: usize = 12;
 
+/// The README promises that a counter recognises a repetition within this many further changes.
+const NAMES_REMEMBERED: usize = 256;
+
 /// A counter contains each acknowledged increment once, no refused one, and any other at most once. This also holds for
-/// increments that their clients have repeated.
+/// increments that their clients have repeated, unless [`NAMES_REMEMBERED`] others came in between.
 pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
     let (mut acked, mut unknown, mut undone) = (Vec::new(), Vec::new(), Vec::new());
     for write in &key.writes {
@@ -46,6 +49,8 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
             {
                 court.exempt(*exemption);
             }
+        } else if is_sum_of_some(sum - required, &[&optional[..], &late_repetitions(key)].concat()) {
+            court.exempt(Exemption::RepeatedByClient);
         } else if sum > required {
             court.convict(Guarantee::Once, sentence);
         } else {
@@ -55,6 +60,18 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
             }
         }
     }
+}
+
+fn late_repetitions(key: &KeyHistory) -> Vec<i128> {
+    let is_late = |write: &&Write| {
+        let overlaps =
+            |other: &&Write| other.ended_ns() >= write.began_ns() && other.began_ns() <= write.ended_ns();
+        write.is_repeated() && key.writes.iter().filter(overlaps).count() > NAMES_REMEMBERED
+    };
+    let amount = |write: &Write| {
+        if let Change::Increment(amount) = write.change { Some(i128::from(amount)) } else { None }
+    };
+    key.writes.iter().filter(is_late).filter_map(amount).collect()
 }
 
 fn is_sum_of_some(sum: i128, amounts: &[i128]) -> bool {

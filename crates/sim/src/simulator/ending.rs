@@ -78,6 +78,12 @@ impl Simulator<'_> {
             } else if needs_reads {
                 self.read_keys(KEYS_PER_CHECK);
             }
+        } else if needs_reads
+            && self.agenda.now() + self.scenario.settle.ns() / 2 > self.time_limit_ns()
+            && !self.homes_agree()
+        {
+            // Homes that differ keep their reapers busy for ever.
+            self.read_keys(KEYS_PER_CHECK);
         } else if self.pending_work().all(|work| work.ends_with(STORAGE_REQUESTS)) {
             interval += CHECK_SHIFT;
         }

@@ -21,7 +21,7 @@ pub const STORAGE_REQUESTS: &str = "storage requests";
 /// The iterator is lazy, because most callers only ask whether there is any work.
 pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
     let existing = nodes.indexed().filter(|(process, _)| process.exists);
-    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, nodes, process, node));
+    let of_nodes = existing.flat_map(|(process, node)| work_of(scenario, agenda, nodes, process, node));
     // This check comes last, because it is the slowest.
     let disagree = iter::once_with(|| nodes.cluster_states_agree())
         .filter(|agree| !agree)
@@ -57,8 +57,18 @@ fn misjudged_members(nodes: &Nodes, status: &Status<'_>) -> usize {
     if is_live(&status.node()) { failed.len() } else { 0 }
 }
 
+/// Returns a time that most clocks do not reach within the run. A node that had reason to doubt the time may give a later expiry.
+fn beyond_the_run(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> WallTime {
+    let remaining = nodes.iter().filter(|it| !it.is_gone());
+    let mut times: Vec<WallTime> =
+        remaining.map(|it| it.clock.read(agenda.now() + scenario.settle.ns()).wall).collect();
+    times.sort_unstable();
+    times[(times.len() - 1) / 2]
+}
+
 fn work_of(
     scenario: &Scenario,
+    agenda: &Agenda,
     nodes: &Nodes,
     process: &Process,
     node: NodeIndex,
@@ -69,7 +79,8 @@ fn work_of(
         let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
         let will_expire = || {
             let has_sweeper = scenario.expiry.is_some() && !process.is_gone();
-            has_sweeper && !process.disk.scan_expired(WallTime(u64::MAX), 1).records.is_empty()
+            has_sweeper
+                && !process.disk.scan_expired(beyond_the_run(scenario, agenda, nodes), 1).records.is_empty()
         };
         [
             ("hints", process.disk.hints()),

@@ -99,7 +99,7 @@ impl Facts {
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault, end_ns: u64) {
         let lasts_ns = fault.clone().lasts_mut().map_or(0, |lasts| lasts.ns());
         let until_ns = now_ns.saturating_add(lasts_ns).min(end_ns).max(now_ns);
-        if let Fault::DiskStall { node, .. } = fault {
+        if let Fault::DiskStall { node, .. } | Fault::DiskFull { node, .. } = fault {
             self.on_disk_fault(NodeIndex::from_number(*node), now_ns, until_ns);
         }
         self.on_disturbance(now_ns, until_ns);

@@ -4,7 +4,7 @@
 //! merges their values before it checks the result:
 //!
 //! - Counter: each acknowledged increment counts once. Any other increment counts at most once, however often and at
-//!   whichever nodes the client tried.
+//!   whichever nodes the client tried. Only a repetition after [`REQUESTS_MAX`] other changes may count again.
 //! - Set: an element is present if no remove had seen an acknowledged add of it. It is absent if acknowledged removes
 //!   had seen all dots under which it was added.
 //! - Register: the value is one that a client has assigned.
@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{DataType, MergedValue, Op};
+use cartwheel_core::datatype::{DataType, MergedValue, Op, REQUESTS_MAX};
 use cartwheel_core::id::RequestId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Policy, Siblings};
@@ -38,6 +38,9 @@ pub struct DataTypeOracle {
     pub is_of_application: bool,
     /// The changes whose last copy a fault has destroyed.
     pub destroyed: BTreeSet<RequestId>,
+    dots_issued: usize,
+    /// The value of `dots_issued` at the first and at the last dot of each change.
+    spans: BTreeMap<RequestId, (usize, usize)>,
 }
 
 impl DataTypeOracle {
@@ -46,7 +49,10 @@ impl DataTypeOracle {
     }
 
     pub fn on_dot_issued(&mut self, request: RequestId, dot: Dot) {
-        self.dots.entry(request).or_default().insert(dot);
+        if self.dots.entry(request).or_default().insert(dot) {
+            self.dots_issued += 1;
+            self.spans.entry(request).or_insert((self.dots_issued, 0)).1 = self.dots_issued;
+        }
     }
 
     /// A fault has destroyed copies of the keys for which `is_hit` is true.
@@ -102,7 +108,11 @@ impl DataTypeOracle {
             }
         }
         for (path, increments) in &counts {
-            if let Some(what) = find_wrong_sum(counter_value(value, path), increments) {
+            let is_late = |change: &Change| {
+                self.spans.get(&change.request).is_some_and(|(first, last)| last - first > REQUESTS_MAX)
+            };
+            let late = increments.iter().filter(|(change, _)| is_late(change)).map(|(_, amount)| *amount);
+            if let Some(what) = find_wrong_sum(counter_value(value, path), increments, late) {
                 broken(format!("{key}{path:?}: {what}"));
             }
         }
@@ -161,12 +171,16 @@ fn has_seen(remove: &Change, dot: Dot) -> bool {
     remove.context.as_ref().is_none_or(|context| context.0.contains(dot))
 }
 
-fn find_wrong_sum(sum: i128, increments: &[(&Change, i64)]) -> Option<String> {
+fn find_wrong_sum(
+    sum: i128,
+    increments: &[(&Change, i64)],
+    late_repetitions: impl Iterator<Item = i64>,
+) -> Option<String> {
     let of = |is_acked: bool| {
         increments.iter().filter(move |(change, _)| change.is_acked == is_acked).map(|(_, amount)| *amount)
     };
     let acked: i128 = of(true).map(i128::from).sum();
-    let unknown: Vec<i64> = of(false).collect();
+    let unknown: Vec<i64> = of(false).chain(late_repetitions).collect();
     let rest = sum - acked;
     let unknown_sum: i128 = unknown.iter().copied().map(i128::from).sum();
     if rest < 0 {

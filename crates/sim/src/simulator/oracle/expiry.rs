@@ -120,7 +120,9 @@ impl ExpiryOracle {
         };
         let Some(write) = snapshot.truth.of_request(request.request) else { return };
         let (ttl_ns, began_ns) = (u64::from(options.ttl.unwrap_or(bucket_ttl)) * SECOND_NS, snapshot.at_ns);
-        let status = snapshot.status(node).filter(|status| status.serves());
+        // A request that waits gets the properties of a later moment.
+        let now = snapshot.processes[NodeIndex::from_id(node).position()].clock.read(began_ns);
+        let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
         let life = || Life { ttl_ns, began_ns, stored_ns: began_ns, must_expire: ttl_ns > 0 };
         self.lives.get_or_insert_with(write, life).must_expire &= options.ttl.is_some() || knows_bucket;

@@ -92,5 +92,6 @@ impl DataTypeOracle {
 
     pub fn forget(&mut self, changes: &BTreeSet<RequestId>) {
         self.dots.retain(|request, _| !changes.contains(request));
+        self.spans.retain(|request, _| !changes.contains(request));
     }
 }

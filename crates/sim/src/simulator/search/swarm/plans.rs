@@ -38,7 +38,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         let at = Span::from_ns(at.ns() + stream.between(0, 600) * 1_000_000);
         fault.push(Fault::Cancel { at, dead: Vec::new() });
     }
-    drawn.settle = drawn.settle.max(settle(&drawn.cluster));
+    // These changes move the keys once more.
+    drawn.settle = Span::from_ns(2 * drawn.settle.max(settle(&drawn.cluster)).ns());
     if drawn.check().is_ok() {
         *scenario = drawn;
     }
