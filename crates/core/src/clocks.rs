@@ -66,7 +66,7 @@ pub(crate) struct ClusterTime {
     /// More than half of the clocks have not passed this time.
     pub for_writes: WallTime,
     /// This is false if too few clocks are known. The two times then count only the known ones.
-    has_majority: bool,
+    pub has_majority: bool,
 }
 
 impl ClusterTime {

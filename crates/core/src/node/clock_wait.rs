@@ -18,7 +18,8 @@ impl Machines {
         }
     }
 
-    /// Returns whether `request` has to wait. If so, a timer ends the wait. The request keeps most of its time for its work.
+    /// Returns whether `request` has to wait. If so, a timer ends the wait. Once most clocks are known, the
+    /// request keeps most of its time for its work.
     pub(super) fn wait_for_clocks(
         &mut self,
         cx: &mut Cx,
@@ -29,8 +30,10 @@ impl Machines {
             return false;
         }
         let timeout = cx.expiry(request.timeout.unwrap_or(cx.env.config.request_timeout)).since(cx.time());
-        let spare_time = expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3);
-        let ends_at = cx.env.clocks.wait_ends_at.min(cx.time() + spare_time);
+        let mut ends_at = cx.env.clocks.wait_ends_at;
+        if cx.env.cluster_time(cx.now).has_majority {
+            ends_at = ends_at.min(cx.time() + expires_at.since(cx.time()).saturating_sub(timeout / 4 * 3));
+        }
         if ends_at > cx.time() && self.clocks_timer_at.is_none_or(|at| at > ends_at) {
             cx.rearm(&mut self.clocks_timer_at, ends_at, Timer::Clocks);
         }
