@@ -7,7 +7,7 @@
 
 mod clock_errors;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::NodeId;
@@ -38,6 +38,8 @@ pub struct ExpiryOracle {
     /// No node had a reason to assume a later time.
     pub latest_wall: WallTime,
     lives: Lookup<WriteId, Life>,
+    /// Until this time, a node has a put whose timeout is too short for the whole wait for clocks.
+    hurried_until_ns: BTreeMap<NodeId, u64>,
     /// The writes that a disk or a response has shown as expired.
     pub expired: BTreeSet<WriteId>,
     pub expired_count: u64,
@@ -96,7 +98,9 @@ impl ExpiryOracle {
         }
         // A node that says that it begins no requests needs no excuse for any.
         let takes_part = status.serves() || process.takes_part(at_ns);
-        if self.of_responses.is_some() && takes_part && !status.awaits_clocks(now) {
+        let is_hurried = self.hurried_until_ns.get(&status.node()).is_some_and(|&until| at_ns <= until);
+        let may_begin = !status.awaits_clocks(now) || is_hurried && errors.has_majority;
+        if self.of_responses.is_some() && takes_part && may_begin {
             errors.of_reads.add_to(&mut self.of_listings);
             errors.of_writes.add_to(&mut self.of_writes);
             self.note_time(at_ns, errors.of_writes);
@@ -120,8 +124,14 @@ impl ExpiryOracle {
         };
         let Some(write) = snapshot.truth.of_request(request.request) else { return };
         let (ttl_ns, began_ns) = (u64::from(options.ttl.unwrap_or(bucket_ttl)) * SECOND_NS, snapshot.at_ns);
+        let process = &snapshot.processes[NodeIndex::from_id(node).position()];
+        let timeout = request.timeout.unwrap_or(process.config.request_timeout);
+        if timeout / 4 < process.config.replica_timeout {
+            let until_ns = self.hurried_until_ns.entry(node).or_default();
+            *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
+        }
         // A request that waits gets the properties of a later moment.
-        let now = snapshot.processes[NodeIndex::from_id(node).position()].clock.read(began_ns);
+        let now = process.clock.read(began_ns);
         let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
         let life = || Life { ttl_ns, began_ns, stored_ns: began_ns, must_expire: ttl_ns > 0 };
