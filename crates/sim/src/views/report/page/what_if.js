@@ -64,9 +64,10 @@ export function startExplorer(given) {
     element("div", { id: "comparison", hidden: "" }, element("div", { id: "results" }),
       row(keyed(save, "Save", "S"), keyed(nextDifference, "Next difference", "D"), keyed(undo, "Undo", "U"), button(askSeeds, {}, `Ask ${SEEDS} seeds`))),
   );
-  // The browser keeps the state of its history across a reload.
+  // The state of the history would not do: Chromium loses it if the address changes during a reload.
+  const earlier = JSON.parse(sessionStorage.getItem(location.pathname) ?? "[]");
   const { spans } = state;
-  if (history.state?.changes?.length) apply(history.state.changes).then(() => ((state.spans = spans), changed()));
+  if (earlier.length) apply(earlier).then(() => ((state.spans = spans), changed()));
   if (!run.cause) return;
   showWhy("Other seeds are being asked, with and without each fault…");
   ask("cause", {}).then((cause) => ((run.cause = cause), showWhy())).catch((error) => showWhy(error.message));
@@ -124,7 +125,7 @@ async function apply(next) {
     const outcome = next.length ? await ask("outcome", { changes: next }) : undefined;
     if (own !== round) return;
     [changes, state.runs, state.firstDifference] = [next, [original], -1];
-    history.replaceState({ changes }, "");
+    sessionStorage.setItem(location.pathname, JSON.stringify(changes));
     if (state.chosen?.run !== original) state.chosen = undefined;
     showOutcome(outcome);
     say(outcome ? "The events of B are on their way…" : "");
