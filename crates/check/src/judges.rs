@@ -89,6 +89,14 @@ impl Court<'_> {
         destroyed.contains(&write.id).then_some(Exemption::LastCopyDestroyed)
     }
 
+    /// Returns the outcome of a change of a data type. One that may have expired need not show any more.
+    fn lasting_outcome(&self, write: &Write) -> Outcome {
+        match write.outcome() {
+            Outcome::Acked if self.observations.expired.contains(&write.id) => Outcome::Unknown,
+            outcome => outcome,
+        }
+    }
+
     fn judge_listing(&mut self, Listing { node, listed, found, deleted }: &Listing) {
         self.count(Guarantee::Kept, found.len());
         self.count(Guarantee::StaysDeleted, *deleted as usize);

@@ -24,7 +24,8 @@ pub struct Observations {
     pub forgotten: BTreeSet<WriteId>,
     /// The deleted writes that an old copy of a disk has brought back, because too few other members had their data.
     pub revived: BTreeSet<WriteId>,
-    /// The writes whose time to live is up. Each counts as a delete of itself, and of what its client had seen.
+    /// The writes whose time to live is up. Each counts as a delete of itself, and of what its client had seen. A change of
+    /// a data type counts like one of unknown outcome.
     pub expired: BTreeSet<WriteId>,
     /// The clocks of all nodes showed the true time during the whole run.
     pub has_exact_clocks: bool,

@@ -19,7 +19,7 @@ pub(super) fn judge_counter(court: &mut Court<'_>, key: &KeyHistory) {
     let (mut acked, mut unknown, mut undone) = (Vec::new(), Vec::new(), Vec::new());
     for write in &key.writes {
         let Change::Increment(amount) = write.change else { continue };
-        match (write.outcome(), court.undoing(write)) {
+        match (court.lasting_outcome(write), court.undoing(write)) {
             (Outcome::Acked, None) => acked.push(i128::from(amount)),
             (Outcome::Acked, Some(exemption)) => undone.push((i128::from(amount), exemption)),
             (Outcome::Unknown, _) => unknown.push(i128::from(amount)),
@@ -127,9 +127,10 @@ pub(super) fn judge_set(court: &mut Court<'_>, key: &KeyHistory) {
 }
 
 fn judge_adds(court: &mut Court<'_>, key: &KeyHistory, history: &ElementHistory<'_>, is_shown: bool) {
-    let is_unseen =
-        |add: &&&Write| add.outcome() == Outcome::Acked && Some(add.began_ns()) > history.last_read_ns;
-    for add in history.adds.iter().filter(is_unseen) {
+    let is_unseen = |add: &&&Write| {
+        court.lasting_outcome(add) == Outcome::Acked && Some(add.began_ns()) > history.last_read_ns
+    };
+    for add in Vec::from_iter(history.adds.iter().filter(is_unseen)) {
         // The add is concurrent with every remove, because none of their clients had seen it.
         let is_concurrent = !history.removes.is_empty();
         court.count(Guarantee::Kept, 1);
@@ -157,7 +158,7 @@ fn judge_removes(
     shown: &BTreeSet<String>,
     element: &str,
 ) {
-    let acked = history.removes.iter().filter(|remove| remove.outcome() == Outcome::Acked);
+    let acked = history.removes.iter().filter(|remove| court.lasting_outcome(remove) == Outcome::Acked);
     let ([add], Some(remove)) = (&history.adds[..], acked.min_by_key(|remove| court.undoing(remove))) else {
         return;
     };

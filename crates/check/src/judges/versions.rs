@@ -146,7 +146,10 @@ impl<'a> Lineage<'a> {
 
     fn judge_stays_deleted(&mut self, court: &mut Court<'_>) {
         let writes = &self.key.writes;
-        let is_acked = |at: usize| writes[at].outcome() == Outcome::Acked;
+        let is_acked = |at: usize| match self.key.kind {
+            KeyKind::Register => court.lasting_outcome(&writes[at]) == Outcome::Acked,
+            _ => writes[at].outcome() == Outcome::Acked,
+        };
         let acked = self.successors(is_acked);
         let lasting = self.successors(|at| is_acked(at) && court.undoing(&writes[at]).is_none());
         court.count(Guarantee::StaysDeleted, lasting.iter().flatten().count());

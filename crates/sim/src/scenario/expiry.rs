@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Scenario;
 use super::checks::check_range;
-use super::{KindSpec, Scenario};
 
 /// The section `[expiry]`. All times are whole seconds, and 0 stands for ever.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,9 +30,6 @@ impl Scenario {
         let check = |key, ttl| check_range(key, ttl, 0..=most, Some("half of settle"));
         check("expiry.bucket_ttl", expiry.bucket_ttl)?;
         expiry.write_ttls.iter().try_for_each(|ttl| check("expiry.write_ttls", *ttl))?;
-        if let KindSpec::DataTypes { .. } = self.workload.kind {
-            return Err(("expiry".into(), "the workload has data types; allowed: plain values".into()));
-        }
         // The oracles know the tombstone of an expired value only by the id of its request.
         let requests = &self.workload.requests;
         if requests.reuse_id.value() > 0.0 || requests.listed.iter().any(|visit| visit.reuse_id) {

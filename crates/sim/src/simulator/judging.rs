@@ -144,6 +144,8 @@ impl Evidence<'_> {
         observations.forgotten = self.oracle.siblings.forgotten().clone();
         observations.revived = self.oracle.siblings.revived.clone();
         observations.expired = self.oracle.expiry.expired.clone();
+        let changes = self.oracle.data_types.expired.iter();
+        observations.expired.extend(changes.filter_map(|request| self.clients.log.change_of(*request)));
         observations.has_exact_clocks = self.oracle.undo.has_exact_clocks;
         observations.rollbacks = self.faults.undone_periods();
         observations.delays = self.delays();

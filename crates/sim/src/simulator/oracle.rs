@@ -50,6 +50,7 @@ use cartwheel_core::flaw::Flaw;
 use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::listing::ListingMessage;
 use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
@@ -148,7 +149,7 @@ impl Oracle {
             facts: Facts::new(scenario, further),
             dots: DotOracle::new(ignores_owners),
             hints: HintOracle::new(DeliveryLimit::of(scenario)),
-            data_types: DataTypeOracle::new(cluster.converges()),
+            data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
             expiry: ExpiryOracle::new(scenario),
             listing: ListingOracle::new(scenario),
@@ -381,7 +382,7 @@ impl Oracle {
                 self.on_hint_refused(snapshot, node, *home, key);
             }
             Output::Event(Event::PartitionRecovered { partition }) => {
-                self.recovery.on_partition_recovered(node, *partition);
+                self.on_partition_recovered(snapshot.at_ns, node, *partition);
             }
             Output::Send {
                 to,
@@ -398,6 +399,18 @@ impl Oracle {
                 self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
             }
             Output::Send { .. } | Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } => {}
+        }
+    }
+
+    fn on_partition_recovered(&mut self, at_ns: u64, node: NodeId, partition: Partition) {
+        self.recovery.on_partition_recovered(node, partition);
+        if !self.known.losses.has_lost(node) {
+            self.findings.add(Promise::RingConverge, || {
+                let (at, number) = (seconds(at_ns), partition.0);
+                format!(
+                    "{node} had no vote on partition {number} until {at}, although it has never lost data"
+                )
+            });
         }
     }
 

@@ -24,9 +24,10 @@ pub fn is_too_large(cluster: &ClusterSpec, disk: &Disk, key: &Key, update: &Upda
         });
         return cluster.data_type_bytes_max.is_some_and(|max| sizes.max() > Some(max));
     }
-    let count = |state: &Siblings| state.versions().len();
+    let count = |state: &Siblings| state.versions().iter().filter(|it| !it.has_expired()).count();
     let bytes_max = cluster.siblings_bytes_max.unwrap_or(u64::MAX).max(before.value_bytes());
-    count(&after) > SIBLINGS_MAX.max(count(before)) || (count(&after) > 1 && after.value_bytes() > bytes_max)
+    count(&after) > SIBLINGS_MAX.max(count(before))
+        || (after.versions().len() > 1 && after.value_bytes() > bytes_max)
 }
 
 /// The bytes of the hints that each disk has taken for each home since it last had none. A node measures a hint when it stores it,

@@ -8,8 +8,11 @@
 //! - Set: an element is present if no remove had seen an acknowledged add of it. It is absent if acknowledged removes
 //!   had seen all dots under which it was added.
 //! - Register: the value is one that a client has assigned.
+//!
+//! A change that may have expired counts like one of unknown outcome.
 
 mod forgetting;
+mod lineage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,8 +23,10 @@ use cartwheel_core::id::RequestId;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::version::{Dot, Policy, Siblings};
 
+use self::lineage::Lineage;
 use super::durable::has_seen as contains;
 use super::{ClusterSnapshot, Findings, Promise};
+use crate::scenario::Scenario;
 use crate::simulator::workload::changes::{
     Change, Effect, Path, counter_value, effect, elements, register_value,
 };
@@ -38,14 +43,19 @@ pub struct DataTypeOracle {
     pub is_of_application: bool,
     /// The changes whose last copy a fault has destroyed.
     pub destroyed: BTreeSet<RequestId>,
+    /// `None`: nothing expires in this scenario.
+    pub lineage: Option<Lineage>,
+    /// The changes that may have expired. They are known at the end of the run.
+    pub expired: BTreeSet<RequestId>,
     dots_issued: usize,
     /// The value of `dots_issued` at the first and at the last dot of each change.
     spans: BTreeMap<RequestId, (usize, usize)>,
 }
 
 impl DataTypeOracle {
-    pub fn new(converges: bool) -> Self {
-        Self { converges, ..Self::default() }
+    pub fn new(scenario: &Scenario) -> Self {
+        let lineage = scenario.expiry.as_ref().map(|_| Lineage::default());
+        Self { converges: scenario.cluster.converges(), lineage, ..Self::default() }
     }
 
     pub fn on_dot_issued(&mut self, request: RequestId, dot: Dot) {
@@ -66,22 +76,41 @@ impl DataTypeOracle {
         }
     }
 
-    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
+    fn find_expired<'a>(&mut self, final_states: impl Iterator<Item = &'a Siblings>) {
+        let Some(lineage) = &self.lineage else { return };
+        let [mortal, living] = lineage.mortal_and_living(final_states);
+        let expired =
+            self.dots.iter().filter(|(_, dots)| !dots.is_disjoint(&mortal) && dots.is_disjoint(&living));
+        self.expired = expired.map(|(request, _)| *request).collect();
+    }
+
+    pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
         let changes = if self.is_of_application { &[] } else { snapshot.truth.changes() };
         let keys: BTreeMap<usize, &Key> = changes.iter().map(|change| (change.0.key, &change.1)).collect();
         findings.count(Promise::Merged, changes.len());
-        for (at, key) in keys {
-            let of_key: Vec<&Change> =
-                changes.iter().filter(|change| change.0.key == at).map(|change| &change.0).collect();
+        let held_by_homes = |key: &Key| -> Vec<&Siblings> {
             let homes = ring.preference_list(key.token(), snapshot.n);
+            homes.homes().iter().map(|home| snapshot.disk(*home).read(key)).collect()
+        };
+        let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
+        let states: Vec<Siblings> = keys
+            .values()
+            .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
+            .collect();
+        self.find_expired(states.iter());
+        let lasting = |change: &Change| Change {
+            is_acked: change.is_acked && !self.expired.contains(&change.request),
+            ..change.clone()
+        };
+        for ((at, key), state) in keys.into_iter().zip(states) {
+            let of_key: Vec<Change> =
+                changes.iter().filter(|change| change.0.key == at).map(|change| lasting(&change.0)).collect();
             let mut broken = |what: String| findings.add(Promise::Merged, || format!("at the end {what}"));
-            let held = homes.homes().iter().map(|home| snapshot.disk(*home).read(key));
-            let values: Vec<_> = held.clone().map(MergedValue::of_any).collect();
+            let values: Vec<_> = held_by_homes(key).into_iter().map(MergedValue::of_any).collect();
             if self.converges && values.windows(2).any(|pair| pair[0] != pair[1]) {
                 broken(format!("the homes of {key} hold different values"));
             }
-            let merge = |all: Siblings, one: &Siblings| all.merge(one, Policy::KeepSiblings);
-            let Some(value) = MergedValue::of_any(&held.fold(Siblings::default(), merge)) else {
+            let Some(value) = MergedValue::of_any(&state) else {
                 if of_key.iter().any(|change| change.is_acked && adds_something(&change.op)) {
                     broken(format!("no home of {key} has a value, although changes were acknowledged"));
                 }
@@ -91,7 +120,7 @@ impl DataTypeOracle {
         }
     }
 
-    fn check_key(&self, key: &Key, value: &DataType, changes: &[&Change], broken: &mut dyn FnMut(String)) {
+    fn check_key(&self, key: &Key, value: &DataType, changes: &[Change], broken: &mut dyn FnMut(String)) {
         let mut counts: BTreeMap<Path, Vec<(&Change, i64)>> = BTreeMap::new();
         let mut adds: BTreeMap<(Path, Bytes), Vec<&Change>> = BTreeMap::new();
         let mut removes: Vec<(Path, Option<Bytes>, &Change)> = Vec::new();

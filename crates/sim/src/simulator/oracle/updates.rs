@@ -3,6 +3,7 @@
 use cartwheel_check::WriteId;
 use cartwheel_core::Key;
 use cartwheel_core::replica::{Change, LastHintAction, Update, Write, WriteContent};
+use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Siblings, Version};
 
 use super::dots::IssuedDot;
@@ -187,6 +188,10 @@ impl Oracle {
             // A change of a data type replaces the value that the coordinator holds, even an unseen one.
             (WriteContent::Changed(_), Some(version)) => {
                 self.data_types.on_dot_issued(request, dot);
+                if let Some(lineage) = &mut self.data_types.lineage {
+                    // The context of a change carries the microsecond before its coordinator's time.
+                    lineage.on_version(before, version, WallTime(write.context.0.latest().0 + 1));
+                }
                 version.clone()
             }
             (WriteContent::Changed(_), None) => return,

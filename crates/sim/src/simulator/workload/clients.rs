@@ -421,7 +421,12 @@ impl Clients {
                 options: WriteOptions { ttl: self.expiry.ttl_of(write.id.0), ..write_options },
             },
             Action::Changing { op, context } => {
-                ClientOp::Update { op: op.clone(), context: context.clone(), options: write_options }
+                let ttl = self.expiry.ttl_of(request.0 as u64 + client as u64);
+                ClientOp::Update {
+                    op: op.clone(),
+                    context: context.clone(),
+                    options: WriteOptions { ttl, ..write_options },
+                }
             }
         };
         let key = self.keyspace.keys()[pending.key].clone();

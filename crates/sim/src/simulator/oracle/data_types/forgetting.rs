@@ -23,7 +23,9 @@ impl DataTypeOracle {
                 let values = values.entry(key).or_insert_with(merged);
                 values.iter().any(|value| register_values(value, path).any(|held| held == assigned))
             };
+            // A change that may yet expire cannot stand for others.
             change.is_acked
+                && self.lineage.is_none()
                 && self.dots(change).all(|dot| states.iter().all(|state| contains(state, dot)))
                 && !matches!(effect(&change.op), Some(Effect::Assign(path, assigned)) if is_held(&path, &assigned))
         };

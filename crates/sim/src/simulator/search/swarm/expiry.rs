@@ -1,13 +1,16 @@
 //! Draws buckets and writes with a time to live.
 
-use super::pick;
-use crate::scenario::{ClockSpec, ExpirySpec, Fault, KindSpec, ListingSpec, Probability, Scenario, Span};
+use super::shapes::keep_harmless_faults;
+use super::{pick, tenths};
+use crate::scenario::{
+    ArrivalSpec, ClockSpec, ExpirySpec, Fault, KindSpec, ListingSpec, Probability, Scenario, Span,
+};
 use crate::simulator::streams::Stream;
 
-/// In one seed of six with plain values, these expire. In half of these seeds the clocks are exact, so that no error excuses a
+/// In one seed of six, values expire. In half of these seeds the clocks are exact, so that no error excuses a
 /// value that goes early or late. Independently of that, one clock is a day off in half of them.
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
-    if stream.below(6) != 0 || matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+    if stream.below(6) != 0 {
         return;
     }
     let bucket_ttl = pick(stream, &[0, 1, 1, 4]);
@@ -31,6 +34,30 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if stream.below(2) == 0 {
         draw_wrong_clock(stream, scenario);
     }
+}
+
+/// Clients keep renewing a few data types while nodes are away for longer than the time to live.
+pub(super) fn draw_renewals(stream: &mut Stream, scenario: &mut Scenario) {
+    if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) && stream.below(5) == 0 {
+        scenario.expiry = Some(ExpirySpec { bucket_ttl: 0, write_ttls: vec![1] });
+        (scenario.workload.keys, scenario.workload.requests.reuse_id) = (6, Probability::default());
+    }
+}
+
+/// Clients write more short-lived values to one key than it may have siblings, and never read it.
+pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
+    let has_carts = matches!(scenario.workload.kind, KindSpec::Cart { .. });
+    if scenario.expiry.is_none() || !has_carts || stream.below(15) != 0 {
+        return;
+    }
+    let workload = &mut scenario.workload;
+    (workload.kind, workload.keys) =
+        (KindSpec::Cart { remove: tenths(0), blind: tenths(10) }, workload.buckets);
+    (workload.arrivals, workload.delete) = (ArrivalSpec::Open { rate: 25.0 }, tenths(0));
+    scenario.expiry = Some(ExpirySpec { bucket_ttl: 1, write_ttls: Vec::new() });
+    scenario.cluster.siblings_bytes_max = Some(1 << 20);
+    scenario.duration = scenario.duration.max(Span::from_ms(14_000));
+    keep_harmless_faults(scenario);
 }
 
 /// The clock is wrong from the beginning or from some moment on, and may be put right later.

@@ -2,8 +2,8 @@
 
 use cartwheel_core::Quorum;
 
-use super::pick;
 use super::shapes::{hurry, keep_harmless_faults, resize};
+use super::{pick, tenths};
 use crate::scenario::{Fault, KindSpec, QuorumSpec, Scenario, Span};
 use crate::simulator::streams::Stream;
 
@@ -37,6 +37,40 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
     });
     scenario.fault.sort_by_key(Fault::at);
     (scenario.cluster.spares, scenario.nemesis) = (1, None);
+}
+
+/// Two nodes come back on old copies, reach only each other, and only then take writes with W = 2.
+pub(super) fn draw_two_apart(stream: &mut Stream, scenario: &mut Scenario) {
+    let Some((first, at_ms)) = draw_old_copy(stream, scenario) else { return };
+    let (at, side) = (Span::from_ms(at_ms), vec![first, first % scenario.cluster.nodes + 1]);
+    let (lasts, back) = (Span::from_ms(100), Span::from_ms(stream.between(500, 2_400)));
+    scenario.fault.push(Fault::RestoreDisk { at, lasts, node: side[1], back });
+    scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(stream.between(1_500, 3_500)), side });
+    set_w(scenario, Span::from_ms(1), 1, 3);
+    set_w(scenario, Span::from_ms(at_ms + 500), first, 2);
+    scenario.fault.sort_by_key(Fault::at);
+    scenario.nemesis = None;
+}
+
+/// A node leaves the cluster after its disk was copied, and takes lone writes on that copy.
+pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
+    draw_lone_writes(stream, scenario);
+    if let [Fault::CopyStopped { at, nodes, .. }, ..] = &scenario.fault[..] {
+        let at = Span::from_ns(at.ns() + Span::from_ms(150).ns());
+        scenario.fault.insert(1, Fault::Leave { at, node: nodes[0] });
+    }
+}
+
+/// Each key has one home, and one of them comes back on an old copy. Only the writes since that copy may be lost.
+pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
+    if draw_old_copy(stream, scenario).is_some() {
+        let (cluster, one) = (&mut scenario.cluster, QuorumSpec(Quorum::Count(1)));
+        (cluster.n, cluster.r, cluster.w) = (1, one, one);
+        (scenario.nemesis, scenario.expect.lost_writes_max) = (None, Some(u32::MAX.into()));
+        // A lost write must not bring back what it had replaced.
+        scenario.workload.kind = KindSpec::Cart { remove: tenths(0), blind: tenths(10) };
+        (scenario.workload.keys, scenario.workload.delete) = (150, tenths(0));
+    }
 }
 
 /// Replaces the listed faults by one old copy, and returns its node and the time of its return in milliseconds. Faults cannot

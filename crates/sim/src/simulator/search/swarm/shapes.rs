@@ -20,6 +20,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
         78..86 => old_copies::draw_lone_writes(stream, scenario),
         86..92 => old_copies::draw_second_loss(stream, scenario),
         92..108 => damage::draw_blocks_everywhere(stream, scenario),
+        108..116 => old_copies::draw_two_apart(stream, scenario),
+        116..122 => old_copies::draw_former_member(stream, scenario),
+        122..126 => old_copies::draw_only_home(stream, scenario),
         _ => {}
     }
     if stream.below(5) == 0 {
