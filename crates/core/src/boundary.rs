@@ -484,8 +484,8 @@ pub enum Event {
     /// The operations that used the store have failed with an error.
     StorageFailed,
     /// The store holds less than it once acknowledged, or the other members recognise another life of it: this is boot
-    /// `number`, and they remember boot `seen`. This node no longer takes part in the cluster. It restarts on an empty
-    /// disk as soon as enough other members hold all their data.
+    /// `number`, and they remember boot `seen`. This node no longer takes part in the cluster. It returns once it
+    /// knows whether to keep its data, or to restart on an empty disk.
     OldCopy { seen: u64, number: u64 },
     /// This node also reports a member that it has not known before.
     MemberChanged { node: NodeId, status: MemberStatus },

@@ -367,7 +367,12 @@ impl Cx<'_> {
     #[inline(always)]
     pub fn send(&mut self, to: NodeId, message: Message) {
         debug_assert_ne!(to, self.me(), "a node sends a message to itself: {message:?}");
-        if matches!(message, Message::Replica(_) | Message::Forward(_)) && self.env.cluster.is_gone(to) {
+        // A former member gets no data, but must learn that its rescued writes have arrived.
+        let is_for_members = match &message {
+            Message::Replica(message) => message.acknowledges().is_none(),
+            message => matches!(message, Message::Forward(_)),
+        };
+        if is_for_members && self.env.cluster.is_gone(to) {
             return;
         }
         self.out.push(Output::Send { to, message });

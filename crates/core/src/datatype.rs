@@ -209,6 +209,15 @@ impl DataType {
         Ok(())
     }
 
+    /// Ends the removes that wait only for dots in `past`. Those that the clock lacks have expired, and are in every context.
+    fn stop_waiting_for(&mut self, past: &VersionVector) {
+        if !self.deferred.is_empty() {
+            let mut known = self.clock.clone();
+            known.join(past);
+            self.deferred.remove_completed(&known);
+        }
+    }
+
     /// Applies the deferred removes to elements that have arrived since, and deletes the completed ones.
     fn apply_deferred(&mut self) {
         for (seen, Removal { path, removed }) in self.deferred.removals() {

@@ -22,6 +22,10 @@ pub struct NodeConfig {
     /// The driver passes [readings](crate::ClockReading) of the peers' clocks, and values expire by the majority's clock.
     /// Otherwise, they expire by this node's. The default is true if there is a [`Config::expiry_interval`].
     pub compares_clocks: bool,
+    /// Tombstones stay this long after all members have agreed on them, so that a younger copy of a disk can be merged. This needs a
+    /// [`Config::expiry_interval`], and a store that scans by [`Record::is_reapable`](crate::replica::Record::is_reapable) and
+    /// [`Record::next_expiry`](crate::replica::Record::next_expiry). `None`, the default: they go at once.
+    pub tombstone_retention: Option<Duration>,
 }
 
 impl NodeConfig {
@@ -33,6 +37,7 @@ impl NodeConfig {
             storage_wait_max: None,
             announces_features: false,
             compares_clocks: false,
+            tombstone_retention: None,
         }
     }
 }
@@ -42,7 +47,14 @@ impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
         let storage_wait_max = Some(base.request_timeout / 5);
         let compares_clocks = base.expiry_interval.is_some();
-        Self { base, fallbacks_fill_reads: true, storage_wait_max, announces_features: true, compares_clocks }
+        Self {
+            base,
+            fallbacks_fill_reads: true,
+            storage_wait_max,
+            announces_features: true,
+            compares_clocks,
+            tombstone_retention: None,
+        }
     }
 }
 

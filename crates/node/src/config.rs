@@ -90,6 +90,7 @@ pub struct ConfigFile {
     pub suspect_after: Option<u32>,
     pub requests_max: Option<u32>,
     pub storage_wait_max_ms: Option<u64>,
+    pub tombstone_retention_ms: Option<u64>,
     #[serde(default = "number::<10_000, _>")]
     pub connections_max: u32,
     #[serde(default = "number::<{ 64 << 10 }, _>")]
@@ -267,6 +268,7 @@ impl Settings {
             suspect_after: Some(core.suspect_after),
             requests_max: Some(core.requests_max),
             storage_wait_max_ms: ms_or_off(core.storage_wait_max),
+            tombstone_retention_ms: ms_or_off(core.tombstone_retention),
             fallbacks_fill_reads: Some(core.fallbacks_fill_reads),
             ..self.file.clone()
         }
@@ -358,9 +360,11 @@ impl ConfigFile {
         core.expiry_interval = Some(Duration::from_secs(1));
         core.reap_after = core.reap_after.max(Some(core.request_timeout));
         let mut core = NodeConfig::from(core);
+        core.tombstone_retention = self.reap_after_ms.is_none().then_some(Duration::from_hours(7 * 24));
         core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
         for (value, setting) in [
             (self.storage_wait_max_ms, &mut core.storage_wait_max),
+            (self.tombstone_retention_ms, &mut core.tombstone_retention),
             (self.reap_after_ms, &mut core.base.reap_after),
             (self.background_latency_target_ms, &mut core.base.background_latency_target),
         ] {

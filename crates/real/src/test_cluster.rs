@@ -188,11 +188,12 @@ fn config(scenario: &ScenarioFile, network: &Network, number: u32) -> ConfigFile
         past_entries_max: Some(cluster.past_entries_max),
         suspect_after: Some(cluster.suspect_after),
         fallbacks_fill_reads: scenario.further.cluster.fallbacks_fill_reads,
-        storage_wait_max_ms: scenario
+        storage_wait_max_ms: scenario.further.cluster.storage_wait_max.map(|it| it.ns().div_ceil(1_000_000)),
+        tombstone_retention_ms: scenario
             .further
             .cluster
-            .storage_wait_max
-            .map(|wait| wait.ns().div_ceil(1_000_000)),
+            .tombstone_retention
+            .map(|it| it.ns().div_ceil(1_000_000)),
         ..file
     }
 }

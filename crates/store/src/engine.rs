@@ -2,7 +2,7 @@
 //!
 //! - `records`: disk key (token, bucket type, bucket, key) -> encoded record. The keys of a partition form one range.
 //! - `hints`: home (8 big-endian bytes) and disk key -> nothing. This is an index of `record.hints`.
-//! - `tombstones`: disk key -> nothing. This is an index of the records that contain only tombstones and have no hints.
+//! - `tombstones`: disk key -> nothing. This is an index of the records with only tombstones that do not wait, and no hints.
 //! - `index`: bucket type, bucket, index, term, key -> nothing ([`cartwheel_wire::encode_index_key`]). This is an index of
 //!   the keys of each bucket, and of the index entries of their values.
 //! - `meta`: the owner of the data, the number of commits, and facts about the indexes.

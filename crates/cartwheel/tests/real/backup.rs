@@ -83,7 +83,7 @@ fn a_whole_cluster_can_be_restored_from_its_backups() {
 }
 
 #[test]
-fn a_backup_that_is_restored_on_one_node_only_is_set_aside() {
+fn a_backup_that_is_restored_on_one_node_only_is_merged() {
     let mut cluster = Cluster::of_three();
     write_all(&cluster, "before");
     // The copy has the same number of starts as the original. The node can only detect that it is old because the other nodes remember
@@ -94,11 +94,12 @@ fn a_backup_that_is_restored_on_one_node_only_is_set_aside() {
     cluster.nodes[1].lose_disk();
     assert!(restore(&cluster, 1, "old").status.success());
     cluster.nodes[1].start();
-    wait_until("it is put aside", || cluster.nodes[1].has_set_data_aside());
+    wait_until("it is recognised", || cluster.nodes[1].log().contains("it is an old copy"));
     wait_until("it holds everything again", || {
         let status = cluster.nodes[1].get_page::<serde_json::Value>("status");
         status["recovering"] == 0 && status["fetches"] == 0 && status["serves"] == true
     });
+    assert!(!cluster.nodes[1].has_set_data_aside());
     cluster.wait_until_drained();
     for key in 0..KEYS {
         let kept = get(cluster.http(1), &format!("{}?r=all", path(key))).expect("answered");

@@ -5,11 +5,13 @@ use crate::http::{delete, get, put};
 
 const DELETED: &str = "/buckets/carts/keys/deleted";
 const KEPT: &str = "/buckets/carts/keys/kept";
+const BRIEF_RETENTION: &[&str] =
+    &["request_timeout_ms = 2000", "reap_after_ms = 2000", "tombstone_retention_ms = 1000"];
 
 /// An old copy can contain keys that were deleted since, and whose tombstones all nodes have removed.
 #[test]
 fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     for path in [DELETED, KEPT] {
         assert_eq!(
             put(cluster.http(0), &format!("{path}?w=all"), None, "milk").expect("answered").status,
@@ -53,7 +55,7 @@ fn an_old_copy_of_a_disk_is_set_aside_and_deleted_keys_do_not_return() {
 
 #[test]
 fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_aside() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::of_three_with(BRIEF_RETENTION);
     assert!(cluster.nodes[2].terminate().success());
     cluster.nodes[2].copy_data();
     cluster.nodes[2].start();
@@ -74,4 +76,33 @@ fn writes_that_only_an_old_copy_holds_reach_the_other_nodes_before_it_is_set_asi
     cluster.nodes.iter_mut().for_each(Node::spawn);
     wait_until("n3 has put the copy aside", || cluster.nodes[2].has_set_data_aside());
     assert_eq!(get(cluster.http(0), KEPT).expect("answered").values(), ["milk"]);
+}
+
+#[test]
+fn young_copies_keep_their_new_writes_and_bring_no_deleted_key_back() {
+    let mut cluster = Cluster::of_three();
+    assert_eq!(
+        put(cluster.http(0), &format!("{DELETED}?w=all"), None, "milk").expect("answered").status,
+        204
+    );
+    for node in &mut cluster.nodes[1..] {
+        assert!(node.terminate().success());
+        node.copy_data();
+        node.start();
+    }
+    let current = get(cluster.http(0), DELETED).expect("answered");
+    assert_eq!(delete(cluster.http(0), DELETED, current.vclock()).expect("answered").status, 204);
+    assert!(cluster.nodes[0].terminate().success());
+    cluster.nodes[1..].iter_mut().for_each(Node::kill);
+    for node in &mut cluster.nodes[1..] {
+        node.restore_copy();
+        node.start();
+    }
+    wait_until("the copies take a write", || {
+        put(cluster.http(1), KEPT, None, "eggs").is_ok_and(|it| it.status == 204)
+    });
+    cluster.nodes[0].start();
+    let read = |path| get(cluster.http(0), &format!("{path}?r=all")).expect("answered");
+    wait_until("all homes answer", || read(DELETED).status == 404 && [200, 300].contains(&read(KEPT).status));
+    assert!(!cluster.nodes.iter().any(Node::has_set_data_aside));
 }

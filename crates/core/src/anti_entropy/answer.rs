@@ -47,16 +47,6 @@ impl ExchangeServer {
         }
     }
 
-    /// Answers that nothing differs, so that the data of an old copy of the disk does not spread.
-    pub fn reply_no_difference(cx: &mut Cx, from: NodeId, question: &AntiEntropyMessage) {
-        let answer = match *question {
-            AntiEntropyMessage::Compare { op, .. } => AntiEntropyMessage::Differ { op, nodes: Vec::new() },
-            AntiEntropyMessage::Keys { op, .. } => AntiEntropyMessage::KeysDiffer { op, keys: Vec::new() },
-            AntiEntropyMessage::Differ { .. } | AntiEntropyMessage::KeysDiffer { .. } => return,
-        };
-        cx.send(from, Message::AntiEntropy(answer));
-    }
-
     /// Compares the store's hashes with those of the leader, and replies with the tree nodes that differ.
     pub fn on_hashes(
         cx: &mut Cx,

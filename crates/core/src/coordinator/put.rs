@@ -116,9 +116,7 @@ impl Puts {
             return answer_caller(cx, caller, Err(put.timeout()));
         }
         cx.env.retry_budget.on_request();
-        if put.needs.total <= 1 {
-            cx.env.lone_writes.on_put(cx.env.boot.number);
-        }
+        cx.env.lone_writes.on_put(cx.env.boot.number, put.needs.total);
         let op = cx.next_request(Requester::Puts);
         let (mut running, hint_home) = Put::new(cx, put, identity, vec![waiting], earlier_dot, &[]);
         let update = running.request.update(cx, earlier_dot, hint_home, running.policy);
@@ -170,9 +168,7 @@ impl Puts {
         let Some(state) = put.new_state.clone() else { return false };
         if let Some(needs) = put.next_needs() {
             put.request.needs = needs;
-            if needs.total <= 1 {
-                cx.env.lone_writes.on_put(cx.env.boot.number);
-            }
+            cx.env.lone_writes.on_put(cx.env.boot.number, needs.total);
         }
         let (callers, request) = (core::mem::take(&mut put.callers), put.request.clone());
         self.finish(cx, op);

@@ -11,6 +11,8 @@ use crate::version::{Actor, Dot, Siblings, Value, VersionVector};
 /// concurrent changes survive it. Plain values and data types of another kind are not merged. They remain siblings, as in
 /// Riak. Like a delete, a plain value has replaced all versions that its client knew, so removes do not wait for the
 /// replaced dots.
+///
+/// The tombstone of an expired value removes nothing, because another home may have renewed that value in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MergedValue {
     /// `None`: there is no version of this kind, for example because the value was deleted.
@@ -35,13 +37,9 @@ impl MergedValue {
         for version in siblings.versions() {
             match &version.value {
                 Value::DataType(value) if value.kind() == kind => result.merge(value),
+                Value::Tombstone if version.has_expired() => {}
                 Value::Tombstone => {
                     result.deleted.join(&version.past);
-                    // An expired data type had merged all earlier changes of its actor, and its own change goes with them.
-                    let Dot { actor, counter } = version.dot;
-                    if version.has_expired() && version.past.counter(actor) + 1 == counter {
-                        result.deleted.insert(version.dot);
-                    }
                     result.tombstones.push(version.dot);
                 }
                 Value::Data(_) => {
@@ -94,14 +92,18 @@ impl MergedValue {
             value
         });
         value.apply_with_foreign(&self.foreign, mutation, dot, request)?;
+        value.stop_waiting_for(&self.past);
         Ok(value)
     }
 
-    /// Checks whether a version that was not merged has a dot of `actor`. The merged value must then not use the next
-    /// dot of that actor: a version vector could not contain the next dot without also containing the version that was
-    /// not merged.
-    pub(crate) fn has_foreign(&self, actor: Actor) -> bool {
-        self.foreign.iter().any(|dot| dot.actor == actor)
+    /// Checks whether the merged value may use the dot after `last`. Its clock and its past would then contain all earlier dots of
+    /// that actor, so none of them may belong to a version that was not merged, or to expired content.
+    pub(crate) fn may_follow(&self, last: Dot) -> bool {
+        let is_known = match &self.value {
+            Some(value) => value.clock().contains(last),
+            None => self.deleted.contains(last) || self.tombstones.contains(&last),
+        };
+        is_known && !self.foreign.iter().any(|dot| dot.actor == last.actor)
     }
 
     /// Returns the past of a version that replaces the merged versions, and only those.

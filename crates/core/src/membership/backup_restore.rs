@@ -5,7 +5,7 @@
 //! its own boots would be taken for an old copy. If a member is recorded with a ring that it has not saved, ownership
 //! changes would continue without waiting for it. A restored node therefore forgets the reports of the other members,
 //! and they report again. It remembers only which stores they had, so that a member that starts on an empty disk learns
-//! that it has lost one. It also forgets that tombstones were reaped: otherwise all earlier backups would be old copies.
+//! that it has lost one. It also forgets which fence all had saved: otherwise all earlier backups would be old copies.
 //!
 //! The decisions of operators are kept. All nodes adopt the latest decisions, whichever backup contains them.
 
@@ -28,7 +28,7 @@ impl Cluster {
             (*of, member)
         };
         let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
-        restored.forget_reapings();
+        restored.forget_saved_fences();
         restored
     }
 

@@ -15,15 +15,18 @@ pub enum Feature {
     NumberedAttempts,
     /// The driver reads contexts that are packed by store.
     PackedContexts,
+    /// Tombstones can be retained, and an old copy of a disk is merged if it is younger than all that were reaped.
+    RetainedTombstones,
 }
 
 impl Feature {
-    const ALL: [Self; 2] = [Self::NumberedAttempts, Self::PackedContexts];
+    const ALL: [Self; 3] = [Self::NumberedAttempts, Self::PackedContexts, Self::RetainedTombstones];
 
     fn field(self) -> &'static str {
         match self {
             Self::NumberedAttempts => "attempts=numbered",
             Self::PackedContexts => "context=packed",
+            Self::RetainedTombstones => "tombstones=retained",
         }
     }
 }

@@ -384,7 +384,7 @@ impl Gossip {
         if self.startup_state() == StartupState::Yielding {
             let is_whole = theirs.members.get(&from).is_some_and(|member| !member.lost.value);
             self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
-            return self.note_state_while_yielding(cx, theirs, ready);
+            return self.note_state_while_yielding(cx, from, theirs);
         }
         let is_lost = Self::lacks_data(cx, theirs);
         let is_refilling_old_copy = self.keeps_old_data() && cx.env.cluster.is_lost(cx.me());
@@ -398,6 +398,9 @@ impl Gossip {
                 merged.keep_own_props_on_tie(&cx.env.cluster);
             }
             self.adopt(cx, merged);
+        }
+        if is_refilling_old_copy {
+            self.change(cx, Cluster::void_stamps);
         }
         if is_lost || is_refilling_old_copy {
             // Do this after the merge. The state of the peers may contain this node's earlier contact, and its report

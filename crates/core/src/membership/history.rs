@@ -13,44 +13,73 @@ use super::lone_writes::LoneBoots;
 use super::metadata::MetadataValue;
 use super::register::Register;
 use crate::bucket::Props;
+use crate::id::NodeId;
 
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
+const STAMPING_ENTRY: &[u8] = b"cluster-stamping";
+const RESTORED_REAPING_ENTRY: &[u8] = b"cluster-restored-reaping";
 const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
 const LONE_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
+/// As the writer of that entry, this stands for [`LoneBoots::are_shared`].
+const SHARED: NodeId = NodeId(1);
 /// These two are registers with values, which `raise.rs` reads and writes.
 pub(super) const WANTED_N_ENTRY: &[u8] = b"cluster-n";
 pub(super) const STAGED_N_ENTRY: &[u8] = b"cluster-staged-n";
 const HOMES_ENTRY_PREFIX: [u8; 8] = *b"cluster#";
 
 impl Cluster {
-    /// Returns the highest [fence](Self::fence) under which tombstones were reaped. Every member had saved this fence
-    /// before, so a disk with a lower one is an old copy.
+    /// Returns the highest [fence](Self::fence) under which the members had agreed on a tombstone that is reaped by now.
     pub(crate) fn reaping_fence(&self) -> u64 {
-        self.metadata.get(REAPING_ENTRY).map_or(0, |entry| entry.count)
+        self.fact(REAPING_ENTRY)
     }
 
     pub(super) fn record_reaping(&mut self, fence: u64) {
         self.record(REAPING_ENTRY, fence);
     }
 
-    pub(super) fn forget_reapings(&mut self) {
-        self.metadata.remove(REAPING_ENTRY);
+    /// Returns a fence that every member has saved, so that a disk with a lower one is an old copy.
+    pub(super) fn fence_saved_by_all(&self) -> u64 {
+        self.reaping_fence().max(self.fact(STAMPING_ENTRY))
     }
 
-    /// Returns a number that rises when a member keeps an old copy of its disk.
-    pub(super) fn kept_copies(&self) -> u64 {
-        self.metadata.get(KEPT_COPIES_ENTRY).map_or(0, |entry| entry.count)
+    pub(crate) fn record_stamping(&mut self, fence: u64) {
+        self.record(STAMPING_ENTRY, fence);
     }
 
-    pub(super) fn record_kept_copy(&mut self) {
-        self.record(KEPT_COPIES_ENTRY, self.kept_copies().saturating_add(1));
+    /// Checks whether a disk with `fence` may hold a value whose tombstone was reaped.
+    pub(super) fn has_reaped_since(&self, fence: u64) -> bool {
+        self.reaping_fence().max(self.fact(RESTORED_REAPING_ENTRY)) >= fence.max(1)
+    }
+
+    /// Afterwards, no backup counts as an old copy because of its fence.
+    pub(super) fn forget_saved_fences(&mut self) {
+        if let Some(reaping) = self.metadata.remove(REAPING_ENTRY) {
+            self.record(RESTORED_REAPING_ENTRY, reaping.count);
+        }
+        if self.metadata.remove(STAMPING_ENTRY).is_some() {
+            self.void_stamps();
+        }
+    }
+
+    /// Returns the lowest fence of a valid stamp.
+    pub(crate) fn stamps_valid_from(&self) -> u64 {
+        self.fact(KEPT_COPIES_ENTRY).max(1)
+    }
+
+    /// Call this when a member keeps an old copy. Its disk then has old values under the present fence, and may be copied again.
+    pub(super) fn void_stamps(&mut self) {
+        self.record(KEPT_COPIES_ENTRY, self.fence.saturating_add(1));
     }
 
     /// Removes and returns the lone boots of the node that has saved this state. Unlike the other facts, they are only on
     /// the disk of that node.
     pub(crate) fn take_lone_boots(self: &mut Arc<Self>) -> Option<LoneBoots> {
         let entry = self.metadata.get(LONE_BOOTS_ENTRY)?;
-        let boots = LoneBoots { first: entry.count, were_heard: entry.value.is_some() };
+        let boots = LoneBoots {
+            first: entry.count,
+            were_heard: entry.value.is_some(),
+            are_shared: entry.by == SHARED,
+        };
         Arc::make_mut(self).metadata.remove(LONE_BOOTS_ENTRY);
         Some(boots)
     }
@@ -59,9 +88,10 @@ impl Cluster {
     pub(super) fn with_lone_boots(mut self: Arc<Self>, boots: Option<LoneBoots>) -> Arc<Self> {
         // An earlier release spreads the entry, if it is started on such a disk.
         self.take_lone_boots();
-        if let Some(LoneBoots { first, were_heard }) = boots {
+        if let Some(LoneBoots { first, were_heard, are_shared }) = boots {
             let value = were_heard.then(|| MetadataValue(Vec::new()));
-            let entry = Register { count: first, value, ..Register::default() };
+            let entry =
+                Register { count: first, value, by: if are_shared { SHARED } else { NodeId::default() } };
             Arc::make_mut(&mut self).metadata.insert(LONE_BOOTS_ENTRY.into(), entry);
         }
         self
@@ -88,6 +118,10 @@ impl Cluster {
         self.metadata.contains_key(&homes_entry(bucket_type, bucket)[..])
     }
 
+    fn fact(&self, name: &[u8]) -> u64 {
+        self.metadata.get(name).map_or(0, |entry| entry.count)
+    }
+
     fn record(&mut self, name: &[u8], count: u64) {
         self.metadata.entry(name.into()).or_default().merge(&Register { count, ..Register::default() });
     }
@@ -103,6 +137,15 @@ fn homes_entry(bucket_type: &[u8], bucket: &[u8]) -> [u8; 16] {
 
 /// Checks whether an entry with this name is a fact of this module.
 pub(super) fn is_history(name: &[u8]) -> bool {
-    [REAPING_ENTRY, KEPT_COPIES_ENTRY, LONE_BOOTS_ENTRY, WANTED_N_ENTRY, STAGED_N_ENTRY].contains(&name)
+    [
+        REAPING_ENTRY,
+        STAMPING_ENTRY,
+        RESTORED_REAPING_ENTRY,
+        KEPT_COPIES_ENTRY,
+        LONE_BOOTS_ENTRY,
+        WANTED_N_ENTRY,
+        STAGED_N_ENTRY,
+    ]
+    .contains(&name)
         || name.starts_with(&HOMES_ENTRY_PREFIX)
 }

@@ -16,6 +16,8 @@ pub(crate) struct LoneBoots {
     /// This is true if most members knew the boot at each lone write, or all members have accepted the disk since. Other nodes
     /// have then got most of the writes.
     pub were_heard: bool,
+    /// This is true if all these writes had a higher W. They are lone only if the node is a former member, as its peers may be too.
+    pub are_shared: bool,
 }
 
 #[derive(Debug, Default)]
@@ -42,9 +44,13 @@ impl LoneWrites {
         self.boots.filter(|_| self.must_be_saved)
     }
 
-    pub fn on_put(&mut self, boot: u64) {
+    pub fn on_put(&mut self, boot: u64, w: u8) {
+        if w > 1 && (self.unheard.is_empty() || self.to_save().is_some()) {
+            return;
+        }
         let before = self.to_save();
-        let boots = self.boots.get_or_insert(LoneBoots { first: boot, were_heard: true });
+        let boots = self.boots.get_or_insert(LoneBoots { first: boot, were_heard: true, are_shared: true });
+        boots.are_shared &= w > 1;
         if !self.unheard.is_empty() {
             boots.were_heard &= self.is_known_to_majority;
             self.must_be_saved = true;
@@ -68,6 +74,10 @@ impl LoneWrites {
         }
     }
 
+    pub fn on_copy_kept(&mut self) {
+        self.is_old_copy = false;
+    }
+
     pub fn on_old_copy(&mut self) {
         (self.must_be_saved, self.is_old_copy) = (true, true);
     }
@@ -80,35 +90,35 @@ mod tests {
     #[test]
     fn only_a_node_that_has_not_heard_from_all_saves_before_it_acknowledges() {
         let mut writes = LoneWrites::default();
-        writes.on_put(4);
+        writes.on_put(4, 1);
         assert_eq!((writes.awaits_save, writes.to_save()), (false, None));
 
         let mut writes = LoneWrites { unheard: [NodeId(2)].into(), ..LoneWrites::default() };
-        writes.on_put(4);
+        writes.on_put(4, 1);
         writes.on_saved(None);
         assert!(writes.awaits_save, "that save had begun earlier");
         writes.on_saved(writes.to_save());
-        writes.on_put(4);
+        writes.on_put(4, 1);
         assert!(!writes.awaits_save);
     }
 
     #[test]
     fn writes_in_isolation_count_as_unheard_until_all_members_have_accepted_the_disk() {
         let mut writes = LoneWrites { unheard: [NodeId(2)].into(), ..LoneWrites::default() };
-        writes.on_put(4);
+        writes.on_put(4, 1);
         writes.on_known_to_majority(false);
-        writes.on_put(4);
+        writes.on_put(4, 1);
         writes.unheard.clear();
         writes.on_old_copy();
         writes.on_known_to_majority(true);
-        assert_eq!(writes.boots, Some(LoneBoots { first: 4, were_heard: false }));
+        assert_eq!(writes.boots, Some(LoneBoots { first: 4, were_heard: false, are_shared: false }));
     }
 
     #[test]
     fn the_first_boot_is_saved_until_its_writes_are_delivered_and_remembered_after_that() {
-        let mut writes = LoneWrites::new(Some(LoneBoots { first: 4, were_heard: false }));
-        let heard = Some(LoneBoots { first: 4, were_heard: true });
-        writes.on_put(5);
+        let mut writes = LoneWrites::new(Some(LoneBoots { first: 4, were_heard: false, are_shared: false }));
+        let heard = Some(LoneBoots { first: 4, were_heard: true, are_shared: false });
+        writes.on_put(5, 1);
         writes.on_known_to_majority(true);
         assert_eq!(writes.to_save(), heard);
         writes.on_known_to_majority(false);

@@ -5,21 +5,20 @@
 //! disk may be older than what it once acknowledged. It asks its peers, which remember how much its store held
 //! ([`StoreMark`]), and compares its state with theirs. If nothing is missing, the node becomes [`StartupState::Ready`].
 //!
-//! Otherwise the node becomes [`StartupState::Yielding`]. The data of such a store should not be used, because the
-//! cluster may have deleted some of it since, and removed the tombstones too. But the node puts this data aside only
-//! while enough other members hold all the data that they should. The same applies to a damaged store that cannot
-//! tell which of its records were deleted.
+//! Otherwise the node becomes [`StartupState::Yielding`], until it knows what to do with its data:
 //!
-//! If the other members cannot do without the data, the node keeps it, and fetches the rest. Deleted keys may then
-//! return, but no acknowledged write is lost that any node still holds.
+//! - A copy that is younger than all reaped tombstones is merely stale. The node keeps it, and fetches the rest.
+//! - An older one may hold deleted keys, and so may a damaged store that cannot tell which of its records were deleted. The node
+//!   puts such data aside if all other members are whole, and hold other copies of it.
+//! - If they do not, the node keeps this data too. Deleted keys may then return, but no acknowledged write is lost.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::cluster::Cluster;
+use super::feature::Feature;
 use super::store_copies::{NotReadyReason, StoreMark};
-use crate::boundary::Quorum;
 use crate::cx::Env;
 use crate::flaw::Flaw;
 use crate::id::NodeId;
@@ -63,12 +62,12 @@ pub(super) struct StartupCheck {
     pub remaining_data: RemainingData,
     /// The time at which this node has found that the other members cannot do without its data.
     needed_since: Option<Instant>,
-    /// The highest fence of the peers that take part, as they have reported it to this node while it yields.
-    peers_fence: Option<u64>,
+    /// The fence of each peer that has sent its state while this node yields.
+    peers_fences: BTreeMap<NodeId, u64>,
+    /// This is true if another process runs as this node, and has precedence.
+    pub is_displaced: bool,
     /// The states of the peers, merged with that of this node while it yields.
     merged: Option<Arc<Cluster>>,
-    /// This is true if another member has kept an old copy since this disk was saved.
-    has_peer_kept_copy: bool,
     /// The peers whose state does not show that this disk is an old copy.
     pub compared_with: BTreeSet<NodeId>,
 }
@@ -82,6 +81,8 @@ pub(super) enum RemainingData {
     Untrusted { since: Instant },
     /// The node uses the data of its damaged store or old copy.
     Used,
+    /// The node uses an old copy, unless it learns that tombstones were reaped since.
+    Stale,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -131,16 +132,13 @@ impl StartupCheck {
         self.answers.insert(from, PeerAnswer { at: now, data, boot, since });
     }
 
-    /// Notes the state of a peer while this node yields. `ready` tells whether that peer takes part.
-    pub fn note_state(&mut self, env: &Env, theirs: &Cluster, ready: bool) {
+    /// Notes the state of a peer while this node yields.
+    pub fn note_state(&mut self, env: &Env, from: NodeId, theirs: &Cluster) {
         if env.config.flaw != Some(Flaw::OldCopyWaitsForFormerMembers) {
             Arc::make_mut(self.merged.get_or_insert_with(|| Arc::clone(&env.cluster))).merge(theirs);
         }
-        if ready {
-            self.peers_fence = self.peers_fence.max(Some(theirs.fence));
-            self.has_peer_kept_copy |=
-                env.boot.cluster.is_some() && theirs.kept_copies() > env.cluster.kept_copies();
-        }
+        let fence = self.peers_fences.entry(from).or_default();
+        *fence = theirs.fence.max(*fence);
     }
 
     /// Returns the state that says who the members are. An old copy may know members that have gone, and lack new ones.
@@ -185,7 +183,8 @@ impl StartupCheck {
 
     /// Notes that the disk is an old copy. `seen` is a boot of this store that peers have seen, and that this disk does
     /// not know or that held more.
-    pub fn start_yielding(&mut self, seen: u64) {
+    pub fn start_yielding(&mut self, now: Instant, seen: u64) {
+        self.started_at = now;
         self.state = StartupState::Yielding;
         self.seen_boot = seen;
         // Peers that have answered before may be yielding too by now.
@@ -201,41 +200,56 @@ impl StartupCheck {
             RemainingData::Untrusted { since } if waited(since, DAMAGED_STORE_WAIT_INTERVALS));
         let is_due =
             has_given_up || self.needed_since.is_some_and(|since| waited(since, KEEP_DELAY_INTERVALS));
-        if is_due {
-            let (rejected_by, remaining_data) = (self.rejected_by, RemainingData::Used);
-            *self = Self { rejected_by, remaining_data, ..Self::new(now) };
-        }
-        is_due
+        let others = || self.latest_cluster(env).active().filter(|node| *node != env.config.node);
+        let has_heard_enough = others().all(|node| self.peers_fences.contains_key(&node))
+            || (self.is_time_up(env, now) && !self.peers_fences.is_empty());
+        let remaining_data = match self.is_merely_stale(env) {
+            true if has_heard_enough && self.rejecting_peer(env, now).is_none() => RemainingData::Stale,
+            false if is_due => RemainingData::Used,
+            _ => return false,
+        };
+        *self = Self { rejected_by: self.rejected_by, remaining_data, ..Self::new(now) };
+        true
     }
 
-    /// Checks whether so many other members lack data that this disk may have the last copy of an acknowledged write.
-    /// Members that wait as this one does always count, because none of them could ever go first. So do removed homes,
-    /// because their replacement waits for this node. Members that recover
-    /// count if no tombstone was reaped since this copy was made, so that it cannot bring a deleted key back. They also
-    /// count if they have kept old copies themselves: they may have stopped waiting just before this node began. For a damaged
-    /// store they always count, because it holds the latest writes.
+    /// Checks whether the cluster still has the tombstone of each deleted value on this disk, as far as the peers have told.
+    fn is_merely_stale(&self, env: &Env) -> bool {
+        let (Some(saved), latest) = (&env.boot.cluster, self.latest_cluster(env)) else { return false };
+        // Earlier releases reap without a record of it, but not without raising the fence.
+        let are_reapings_known =
+            saved.has_feature(Feature::RetainedTombstones) || latest.fence <= saved.fence;
+        let has_planted_bug = matches!(
+            env.config.flaw,
+            Some(
+                Flaw::OldCopiesWaitForEachOther
+                    | Flaw::OldCopyWaitsForFormerMembers
+                    | Flaw::OldCopyDropsNewWrites
+            )
+        );
+        let is_trusted =
+            self.remaining_data == RemainingData::Unknown && !self.is_displaced && !has_planted_bug;
+        is_trusted
+            && are_reapings_known
+            && !latest.has_reaped_since(saved.fence)
+            && !latest.is_gone(env.config.node)
+    }
+
+    /// Checks whether this disk may have the last copy of an acknowledged write: keys have only one home, or another member lacks
+    /// data too. That includes members that wait as this one does, and removed homes whose replacement waits for this node.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
-        let Env { config, cluster, .. } = env;
-        let is_harmless =
-            env.boot.cluster.is_some() && self.peers_fence.is_some_and(|it| it <= cluster.fence);
+        let (config, latest) = (&env.config, self.latest_cluster(env));
         let start_time = config.start_wait + config.gossip_interval * PEER_START_INTERVALS;
-        let lacks_data = |answer: &&PeerAnswer| match answer.data {
+        let lacks_data = |answer: &PeerAnswer| match answer.data {
             PeerData::Whole => false,
-            PeerData::Recovering => is_harmless || self.has_peer_kept_copy || self.is_damaged(env),
+            PeerData::Recovering => true,
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
-        let latest = self.latest_cluster(env);
-        let lacking = latest.active().filter_map(|node| self.valid_answer(env, now, node)).filter(lacks_data);
-        lacking.count() + removed_homes(latest, config.node) as usize
-            > others_that_may_lack_data(env) as usize
+        let mut answers = latest.active().filter_map(|node| self.valid_answer(env, now, node));
+        (has_single_homes(latest) || has_removed_home(latest) || answers.any(lacks_data))
+            && !self.peers_fences.is_empty()
+            && !latest.is_gone(config.node)
             && self.rejecting_peer(env, now).is_none()
-            && config.flaw != Some(Flaw::OldCopiesWaitForEachOther)
-    }
-
-    /// Checks whether this node yields because its store is damaged.
-    pub fn is_damaged(&self, env: &Env) -> bool {
-        matches!(self.remaining_data, RemainingData::Untrusted { .. })
-            && env.config.flaw != Some(Flaw::DamageCostsEverything)
+            && !matches!(config.flaw, Some(Flaw::OldCopiesWaitForEachOther | Flaw::DamageCostsEverything))
     }
 
     fn valid_answer(&self, env: &Env, now: Instant, node: NodeId) -> Option<&PeerAnswer> {
@@ -245,36 +259,24 @@ impl StartupCheck {
 
     /// Call this after each answer of a peer.
     pub fn decide_to_put_data_aside(&mut self, env: &Env, now: Instant) -> bool {
-        if self.state == StartupState::Yielding
-            && self.needed_since.is_none()
-            && self.is_data_needed(env, now)
-        {
+        if self.state != StartupState::Yielding || self.is_merely_stale(env) {
+            return false;
+        }
+        if self.needed_since.is_none() && self.is_data_needed(env, now) {
             self.needed_since = Some(now);
         }
-        self.state == StartupState::Yielding
-            && self.needed_since.is_none()
-            && self.members_awaited(env, now) == 0
+        self.needed_since.is_none() && self.members_awaited(env, now) == 0
     }
 
-    /// Returns how many more members must report that they hold all their data before this node may put its own data
-    /// aside. Acknowledged writes are on W disks, so at most W - 1 nodes may lack their data at the same time,
-    /// including this one. If several nodes want to put their data aside, they do it one after the other, and the one
-    /// with the lowest ID goes first. A node does not wait until the others have recovered: that can take longer than
-    /// [`DAMAGED_STORE_WAIT_INTERVALS`].
+    /// Counts the other members that have yet to report that they hold all their data. A member with too low a fence is an old
+    /// copy that does not know it yet.
     fn members_awaited(&self, env: &Env, now: Instant) -> u32 {
-        let (config, cluster) = (&env.config, self.latest_cluster(env));
-        let (mut lacking, mut is_first) = (removed_homes(cluster, config.node), true);
-        for node in cluster.active().filter(|node| *node != config.node) {
-            let data = self.valid_answer(env, now, node).map(|answer| answer.data);
-            if data != Some(PeerData::Whole) {
-                lacking += 1;
-                is_first &= data != Some(PeerData::Undecided) || node > config.node;
-            }
-        }
-        match lacking.saturating_sub(others_that_may_lack_data(env)) {
-            0 if !is_first => 1,
-            awaited => awaited,
-        }
+        let latest = self.latest_cluster(env);
+        let is_whole = |node: &NodeId| {
+            self.valid_answer(env, now, *node).is_some_and(|answer| answer.data == PeerData::Whole)
+                && self.peers_fences.get(node) >= Some(&latest.fence_saved_by_all())
+        };
+        latest.active().filter(|node| *node != env.config.node && !is_whole(node)).count() as u32
     }
 
     pub fn not_ready_reason(&self, env: &Env, now: Instant) -> Option<NotReadyReason> {
@@ -291,19 +293,19 @@ impl StartupCheck {
     }
 }
 
-/// Counts the homes that have gone, and whose partitions cannot be copied to other members while `me` takes no part.
-fn removed_homes(cluster: &Cluster, me: NodeId) -> u32 {
+/// Checks whether a home has gone whose partitions have not been copied to other members yet.
+fn has_removed_home(cluster: &Cluster) -> bool {
     let is_copying =
-        |node: &NodeId| cluster.ring.phase() == Some(Phase::Copying) && cluster.ring.homes().contains(node);
-    let is_missed =
-        |node: &&NodeId| cluster.awaits_replacement(**node) || (cluster.is_gone(**node) && is_copying(node));
-    if cluster.is_active(me) { cluster.members.keys().filter(is_missed).count() as u32 } else { 0 }
+        |node| cluster.ring.phase() == Some(Phase::Copying) && cluster.ring.homes().contains(node);
+    cluster
+        .members
+        .keys()
+        .any(|node| cluster.awaits_replacement(*node) || (cluster.is_gone(*node) && is_copying(node)))
 }
 
-/// Returns W - 2.
-fn others_that_may_lack_data(Env { config, cluster, .. }: &Env) -> u32 {
-    let n = cluster.homes_per_get();
-    u32::from(config.w.resolve(Quorum::Majority, n).unwrap_or(n).saturating_sub(2))
+fn has_single_homes(cluster: &Cluster) -> bool {
+    let mut all_props = cluster.props.values().chain(cluster.types.values().map(|it| &it.props));
+    cluster.homes_per_get() == 1 || all_props.any(|props| props.value.n_val == Some(1))
 }
 
 /// Checks whether the disk holds the remaining data of a damaged store: there is data, but no cluster state.

@@ -13,7 +13,7 @@
 //!   a driver accepts a connection from a peer, it asks [`PeerAdmission`], which rejects the connection if the driver
 //!   still receives messages from another boot of the same node.
 //! - **A store gives up its data only if the cluster can do without it.** A node on an old copy puts its data aside
-//!   only while enough other members hold all the data that they should. See [`Yielding`](super::StartupState).
+//!   only if it may hold reaped values, and all other members hold all the data that they should. See [`Yielding`](super::StartupState).
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -199,7 +199,8 @@ impl fmt::Display for NotReadyReason {
             Self::OldCopy { awaited } => write!(
                 f,
                 "it is on a disk with less data than its peers remember; it puts that aside and fetches everything anew once \
-                 {awaited} more members are up and hold all that they should, or keeps it if they turn out to lack data too"
+                 {awaited} more members are up and hold all that they should, or keeps it if it is younger than the tombstones, \
+                 or if they turn out to lack data too"
             ),
         }
     }

@@ -28,7 +28,7 @@ use crate::message::{
 use crate::overload::Work;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
-use crate::replica::{Reaper, ReplicaServer, Sweeper, Write, WriteContent};
+use crate::replica::{Reaper, ReplicaServer, Rescue, Sweeper, Write, WriteContent};
 use crate::ring::RingVersion;
 use crate::time::Instant;
 use crate::version::{Context, Policy, Siblings, Value};
@@ -51,6 +51,9 @@ impl Machines {
             for timer in core::mem::take(&mut self.postponed) {
                 self.on_timer(cx, timer);
             }
+        }
+        if let Some(fence) = self.reaper.stamping_fence.take() {
+            self.gossip.change(cx, |cluster| cluster.record_stamping(fence));
         }
         if self.reaper.has_drops() {
             if let Some((fence, homes)) = self.reaper.take_announcement() {
@@ -340,11 +343,12 @@ impl Machines {
         }
     }
 
-    pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, message: Message) {
+    pub(super) fn on_peer(&mut self, cx: &mut Cx, from: NodeId, mut message: Message) {
         // Ignore nodes that have left the cluster: their data may be older than what has been reaped since. If this
         // node itself has left, it must not store anything, because it could not hand that over to another node.
         let cluster = &cx.env.cluster;
-        let is_gone = cluster.is_gone(from) || cluster.is_gone(cx.me());
+        let is_gone =
+            (cluster.is_gone(from) && !Rescue::accept(from, &mut message)) || cluster.is_gone(cx.me());
         if is_gone && !matches!(message, Message::Membership(_)) {
             return;
         }
@@ -353,17 +357,12 @@ impl Machines {
             Message::Swim(payload) => self.failure_detector.on_message(cx, from, &payload),
             Message::Replica(message) => self.on_replica(cx, from, message),
             Message::Forward(message) => self.on_forward(cx, from, message),
-            Message::AntiEntropy(message) => match self.gossip.startup_state() {
-                StartupState::Ready if self.gossip.has_compared_with(cx, from) => {
+            // A home that recovers must not become whole without the writes that only this store may have, so it gets no answer.
+            Message::AntiEntropy(message) => {
+                if self.gossip.is_ready() && self.gossip.has_compared_with(cx, from) {
                     self.on_anti_entropy(cx, from, message);
                 }
-                // A home that recovers must not become whole without the writes that only this store may have.
-                StartupState::Yielding if self.gossip.yields_for_damage(cx.env) => {}
-                // This node replies that it holds nothing, so that a home that recovers its data does not have to wait
-                // for it.
-                StartupState::Yielding => ExchangeServer::reply_no_difference(cx, from, &message),
-                StartupState::Ready | StartupState::Waiting => {}
-            },
+            }
             Message::Membership(message) => {
                 let known = Arc::clone(&cx.env.cluster);
                 let was_compared = self.gossip.is_compared_with(cx.env, from);

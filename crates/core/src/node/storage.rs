@@ -195,7 +195,7 @@ impl Machines {
                 ReplicaServer::write_reply(cx, from, op, Err(ReplicaError::Differs));
             }
             (Ok(Err(_)), Waiter::HandoffDrop) => self.handoff.on_kept(cx, &key),
-            (Ok(Err(_)), Waiter::ReapDrop) => {}
+            (Ok(Ok(change)), Waiter::ReapStamp { ring }) => self.reaper.on_stamped(cx, &key, ring, &change),
             (Ok(result), Waiter::Expiry) => self.sweeper.on_applied(cx, result.is_ok()),
             (Ok(Ok(change)), waiter) => {
                 let put = if let Waiter::Put(op) = waiter { Some(op) } else { None };
@@ -265,7 +265,7 @@ impl Machines {
             Waiter::ExchangeMerge { op } => self.exchanges.on_merged(cx, op, Err(error)),
             Waiter::HandoffDrop => self.handoff.finish_deletion(cx, false),
             Waiter::Expiry => self.sweeper.on_applied(cx, false),
-            Waiter::Ignored | Waiter::ReapDrop | Waiter::Rebuild => {}
+            Waiter::Ignored | Waiter::ReapDrop | Waiter::ReapStamp { .. } | Waiter::Rebuild => {}
             other => unexpected("failed update", Some(&other)),
         }
     }

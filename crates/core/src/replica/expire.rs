@@ -1,7 +1,7 @@
 //! Frees the space of expired values, by replacing them with [their tombstones](crate::version::Siblings::expired).
 //!
 //! Each node does this for its own records, and sends nothing. Reads do not wait for it, because they look at the time
-//! themselves. The tombstones are then [reaped](super::reap) like all others.
+//! themselves. The tombstones are then [reaped](super::reap) like all others. The same scan ends the wait of retained tombstones.
 
 use crate::cx::Cx;
 use crate::deadlines::Timer;

@@ -15,13 +15,16 @@
 //! agree, so no tombstones are reaped while a member is down. Time only decides when the first home tries
 //! ([`Config::reap_after`](crate::Config)), and never whether it is safe.
 //!
-//! Before a tombstone goes, the cluster's state records the fence of its second round. Nodes recognise old copies of
-//! their disks by it.
+//! With a [retention], the tombstone waits after these two rounds, and gets two more before it goes.
+//!
+//! Before a tombstone goes, the cluster's state records the fence of its second round. Nodes recognise by it which old
+//! copies of their disks may hold reaped values.
 //!
 //! If a home misses the request to delete its tombstone, anti-entropy spreads the tombstone again, and it is reaped
 //! again.
 
 mod planted_bugs;
+mod retention;
 #[cfg(test)]
 mod tests;
 
@@ -29,6 +32,7 @@ use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::record::Stamp;
 use crate::boundary::Event;
 use crate::cx::Cx;
 use crate::deadlines::Timer;
@@ -72,6 +76,8 @@ pub(crate) struct Reaper {
     drops: Vec<(NodeId, Vec<(Key, Digest)>)>,
     /// The fence of the last second round, until the cluster's state records it.
     fence_to_announce: Option<u64>,
+    /// The fence of the last round that has stamped tombstones, until the cluster's state records it.
+    pub stamping_fence: Option<u64>,
     /// The number of tombstones that this node has deleted since its start.
     pub reaped: u64,
 }
@@ -179,9 +185,13 @@ impl Reaper {
         let (Ok(page), Some(reap_after)) = (result, cx.env.config.reap_after) else { return };
         self.scan = page.next.map(Some);
         cx.background_done(page.records.len());
+        let mut of_others = Vec::new();
         for (key, siblings) in page.records {
-            let first = cx.read_homes(&key, cx.n()).first().copied();
-            if first != Some(cx.me()) || self.candidates.len() >= CANDIDATES_MAX {
+            if cx.read_homes(&key, cx.n()).first() != Some(&cx.me()) {
+                of_others.push((key, siblings));
+                continue;
+            }
+            if self.candidates.len() >= CANDIDATES_MAX {
                 continue;
             }
             let digest = siblings.digest();
@@ -191,6 +201,7 @@ impl Reaper {
                 self.candidates.insert(key, Candidate { digest, due, fence: None, failed_rounds: 0 });
             }
         }
+        Self::leave_to_first_homes(cx, of_others, reap_after);
         self.proceed(cx);
     }
 
@@ -264,6 +275,7 @@ impl Reaper {
             return None;
         }
         let mut drops: BTreeMap<NodeId, Vec<(Key, Digest)>> = BTreeMap::new();
+        let retained_until = retention::due_time(cx);
         for (key, held) in round.keys {
             // A scan may have found a newer tombstone since the round began. Nobody has agreed on that one.
             let candidate = self.candidates.get_mut(&key).filter(|candidate| candidate.digest == held);
@@ -275,6 +287,13 @@ impl Reaper {
                 continue;
             }
             self.candidates.remove(&key);
+            if let Some(due) = retained_until {
+                Self::stamp(cx, key, Stamp::new(held, round.highest_fence, due), round.ring);
+                // Only a disk with a higher fence than the stamp's counts as younger.
+                self.fence_to_exceed = self.fence_to_exceed.max(Some(round.highest_fence));
+                self.stamping_fence = Some(round.fence).filter(|_| !planted_bugs::skips_members(cx));
+                continue;
+            }
             for home in cx.read_homes(&key, cx.n()) {
                 drops.entry(*home).or_default().push((key.clone(), held));
             }
@@ -288,7 +307,11 @@ impl Reaper {
     }
 
     pub fn queue_drop(&mut self, home: NodeId, keys: Vec<(Key, Digest)>) {
-        if self.drops.len() < WAITING_DROPS_MAX {
+        let has_room =
+            |(to, batch): &&mut (NodeId, Vec<_>)| *to == home && batch.len() + keys.len() <= REAP_BATCH_MAX;
+        if let Some((_, batch)) = self.drops.iter_mut().rev().find(has_room) {
+            batch.extend(keys);
+        } else if self.drops.len() < WAITING_DROPS_MAX {
             self.drops.push((home, keys));
         }
     }

@@ -8,6 +8,7 @@ mod limits;
 mod planted_bugs;
 #[cfg(test)]
 mod siblings_limit_tests;
+mod stamp;
 #[cfg(test)]
 mod tests;
 mod update;
@@ -18,6 +19,7 @@ use core::hash::{Hash, Hasher};
 
 use xxhash_rust::xxh3::xxh3_128;
 
+pub(crate) use self::stamp::Stamp;
 pub use self::update::{Change, LastHintAction, Update, UpdateError};
 use crate::datatype::Mutation;
 use crate::id::{NodeId, RequestId};
@@ -29,7 +31,7 @@ pub struct Record {
     /// The state of the key. This is the only part that the node sends to other nodes.
     pub siblings: Siblings,
     /// The last dot that *this store* issued for the key. It allows the store to continue the count of that actor.
-    /// `None`: a merge created the record.
+    /// `None`: a merge created the record. A [stamp](Self::is_stamped) takes this place too.
     pub last_dot: Option<Dot>,
     /// The homes that still miss the state of this record: one hint for each. The list is sorted and has no duplicates.
     pub hints: Vec<NodeId>,
@@ -146,6 +148,7 @@ impl Record {
     }
 
     fn expire(&mut self, now: WallTime, policy: Policy) {
+        self.end_wait(now);
         self.siblings = self.siblings.expired(now).without_values_behind_tombstone(policy);
     }
 

@@ -1,4 +1,5 @@
-//! Rescues the writes that a node has coordinated on an old copy of its disk, before it puts that copy aside.
+//! Rescues the writes that a node has coordinated on an old copy of its disk, before it puts that copy aside. That
+//! happens if the copy is too old to be merged, or if the node is no member any more.
 //!
 //! A node can serve for a while before it learns that its disk is old. With `w = 1`, it then has the only copy of writes
 //! that it has acknowledged. It finds them by their dots, and sends them to the homes of their keys. It sends nothing
@@ -70,6 +71,12 @@ enum Step {
 }
 
 impl Rescue {
+    /// Checks whether a former member has sent a rescued write, and removes its mark: a hint for the sender itself.
+    pub fn accept(from: NodeId, message: &mut Message) -> bool {
+        let Message::Replica(ReplicaMessage::Write { owed, .. }) = message else { return false };
+        owed.take_if(|home| *home == from).is_some()
+    }
+
     /// Takes the next step, if one is due, and returns whether other nodes hold all writes. The store must have no updates to
     /// work on.
     pub fn advance(&mut self, cx: &mut Cx, order: &RescueOrder) -> bool {
@@ -108,6 +115,7 @@ impl Rescue {
         self.step = Step::Idle;
         let (Some(order), Ok(Page { records, next })) = (order, result) else { return false };
         let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
+        let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
         for (key, siblings) in records {
             let siblings = new_versions(&siblings, cx.env.boot.store, order.first_boot);
             if siblings.is_empty() {
@@ -117,7 +125,7 @@ impl Rescue {
             let (op, fence) = (cx.next_request(Requester::Rescue), order.cluster.fence);
             for to in order.receivers_of(&key) {
                 let (key, siblings) = (key.clone(), siblings.clone());
-                cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed: None, fence }));
+                cx.send(to, Message::Replica(ReplicaMessage::Write { op, key, siblings, owed, fence }));
             }
             unacknowledged.insert(op);
         }

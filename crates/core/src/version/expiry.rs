@@ -68,7 +68,7 @@ impl Siblings {
         if !self.next_expiry().is_due(now) {
             return self.clone();
         }
-        self.map(|version| match version.expiry.is_due(now) {
+        self.map(|version| match self.expiry_of(version).is_due(now) {
             true => Version { value: Value::Tombstone, ..version.clone() },
             false => version.clone(),
         })
@@ -77,7 +77,16 @@ impl Siblings {
     /// Returns the time at which the first of the values expires.
     pub fn next_expiry(&self) -> Expiry {
         let values = self.versions().iter().filter(|version| !version.has_expired());
-        values.map(|version| version.expiry).min().unwrap_or_default()
+        values.map(|version| self.expiry_of(version)).min().unwrap_or_default()
+    }
+
+    /// Concurrent versions of a data type are one value for clients, so they go together, with the last one.
+    fn expiry_of(&self, version: &Version) -> Expiry {
+        let is_data_type = |version: &&Version| matches!(version.value, Value::DataType(_));
+        if version.expiry == Expiry::NEVER || !is_data_type(&version) {
+            return version.expiry;
+        }
+        self.versions().iter().filter(is_data_type).map(|it| it.expiry).max().unwrap_or_default()
     }
 
     /// Checks whether a version expires, or has done so.

@@ -68,6 +68,7 @@ pub struct TestCluster {
     pub announces_features: bool,
     /// Nodes that start with `None` neither sweep nor compare clocks.
     pub expiry_interval: Option<Duration>,
+    pub tombstone_retention: Option<Duration>,
     /// The wall clocks of these nodes are ahead by so much.
     pub clock_leads: BTreeMap<u64, Duration>,
     /// Nodes whose outgoing messages are dropped.
@@ -158,6 +159,7 @@ impl TestCluster {
             fallbacks_fill_reads: true,
             announces_features: true,
             expiry_interval: None,
+            tombstone_retention: None,
             clock_leads: BTreeMap::new(),
             silent: BTreeSet::new(),
             log: Vec::new(),
@@ -237,6 +239,7 @@ impl TestCluster {
         let mut outbox = Outbox::new();
         let mut config = cartwheel_core::NodeConfig::from(config);
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
+        config.tombstone_retention = self.tombstone_retention;
         config.announces_features = self.announces_features;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);
         self.nodes.insert(node, started);

@@ -15,6 +15,7 @@ mod props_changes;
 mod puts;
 mod quorums;
 mod repeated_requests;
+mod retained_tombstones;
 mod schedules;
 mod script;
 mod siblings;

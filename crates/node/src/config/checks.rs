@@ -10,6 +10,7 @@ use super::{ConfigFile, Member, QuorumSetting};
 
 /// The maximum for times in milliseconds. A longer time than an hour was probably meant in another unit.
 const TIME_LIMIT_MS: u64 = 3_600_000;
+const RETENTION_LIMIT_MS: u64 = 3_650 * 86_400_000;
 const REAP_LIMIT_MS: u64 = 31 * 24 * 3_600_000;
 
 impl ConfigFile {
@@ -127,6 +128,7 @@ impl ConfigFile {
             ("scrub_interval_ms", Some(self.scrub_interval_ms), 0..=REAP_LIMIT_MS),
             ("scrub_bytes_per_second", Some(self.scrub_bytes_per_second), 1 << 10..=1 << 40),
             ("requests_max", count(self.requests_max), 1..=1 << 24),
+            ("tombstone_retention_ms", self.tombstone_retention_ms, 0..=RETENTION_LIMIT_MS),
             ("storage_wait_max_ms", self.storage_wait_max_ms, 0..=TIME_LIMIT_MS),
             ("suspect_after", count(self.suspect_after), 1..=1 << 20),
             ("hedge_after_ms", self.hedge_after_ms, 0..=TIME_LIMIT_MS),

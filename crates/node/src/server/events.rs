@@ -85,7 +85,8 @@ impl EventLog {
                     seen,
                     number,
                     "this data directory lacks writes that peers know it had: it is an old copy, or its disk lost data. The node takes no \
-                     requests, and puts the data aside once the other members hold all that they should"
+                     requests until it has asked them. It keeps a copy that is younger than all reaped tombstones, and fetches the rest. \
+                     It puts an older one aside once the other members hold all that they should"
                 );
             }
             Event::MemberChanged { node, status } => self.log_member_change(*node, *status, &name),
@@ -110,7 +111,7 @@ impl EventLog {
                 tracing::warn!(%key, "a damaged record was rebuilt from the other homes");
             }
             Event::OldDataKept => tracing::warn!(
-                "other members lack data too, so this node keeps its old or damaged data, and fetches the rest. Keys that were \
+                "other members lack data too, or keys have only one home, so this node keeps its old or damaged data, and fetches the rest. Keys that were \
                  deleted since may return"
             ),
             Event::MetadataChanged => tracing::info!("users and grants of the cluster changed"),

@@ -37,12 +37,17 @@ pub struct FurtherClusterKeys {
     /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
     /// that of a real node.
     pub storage_wait_max: Option<Span>,
+    /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
+    pub tombstone_retention: Option<Span>,
 }
 
 impl FurtherKeys {
     /// Each key is listed with its section. The reader refuses a key that is missing here.
-    pub(super) const PATHS: &[(&str, &str)] =
-        &[("cluster", "fallbacks_fill_reads"), ("cluster", "storage_wait_max")];
+    pub(super) const PATHS: &[(&str, &str)] = &[
+        ("cluster", "fallbacks_fill_reads"),
+        ("cluster", "storage_wait_max"),
+        ("cluster", "tombstone_retention"),
+    ];
 }
 
 impl ScenarioFile {

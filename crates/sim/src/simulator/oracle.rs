@@ -382,7 +382,7 @@ impl Oracle {
                 self.on_hint_refused(snapshot, node, *home, key);
             }
             Output::Event(Event::PartitionRecovered { partition }) => {
-                self.on_partition_recovered(snapshot.at_ns, node, *partition);
+                self.on_partition_recovered(snapshot, node, *partition);
             }
             Output::Send {
                 to,
@@ -402,11 +402,12 @@ impl Oracle {
         }
     }
 
-    fn on_partition_recovered(&mut self, at_ns: u64, node: NodeId, partition: Partition) {
+    fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
         self.recovery.on_partition_recovered(node, partition);
-        if !self.known.losses.has_lost(node) {
+        let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
+        if own.is_some_and(|own| own.lost.value) && !self.known.losses.has_lost(node) {
             self.findings.add(Promise::RingConverge, || {
-                let (at, number) = (seconds(at_ns), partition.0);
+                let (at, number) = (seconds(snapshot.at_ns), partition.0);
                 format!(
                     "{node} had no vote on partition {number} until {at}, although it has never lost data"
                 )

@@ -1,13 +1,13 @@
 //! Finds the records with expired values. Each record with a value that expires has one entry in the index of listings, apart
-//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record.
+//! from all others: [`PREFIX`], the earliest expiry, and the disk key of the record. So has each tombstone that waits.
 
 use std::ops::Bound;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::replica::Record;
 use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
-use cartwheel_core::version::Siblings;
 use cartwheel_wire::encode_key;
 
 use super::{Engine, decode_stored};
@@ -16,8 +16,8 @@ use crate::database::{Keyspace, end_of_prefix};
 /// No entry of a listing begins like this, because a zero in a name is escaped.
 pub const PREFIX: &[u8] = &[0, 0];
 
-pub fn expiry_entry(key: &Key, siblings: &Siblings) -> Option<Bytes> {
-    let WallTime(time) = siblings.next_expiry().time()?;
+pub fn expiry_entry(key: &Key, record: &Record) -> Option<Bytes> {
+    let WallTime(time) = record.next_expiry().time()?;
     Some([PREFIX, &time.to_be_bytes(), &encode_key(key)].concat().into())
 }
 
@@ -40,6 +40,6 @@ impl Engine {
                 .and_then(|encoded| decode_stored(disk_key, encoded)))
         });
         // An older release does not remove entries. So the record decides.
-        self.page(records, limit, |record| record.siblings.next_expiry().is_due(now))
+        self.page(records, limit, |record| record.next_expiry().is_due(now))
     }
 }

@@ -60,7 +60,7 @@ impl Indexing {
 
     /// Returns the index entries of `key` as disk keys with their values.
     pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, Bytes> {
-        let Some(Record { siblings, .. }) = record else { return BTreeMap::new() };
+        let Some(record @ Record { siblings, .. }) = record else { return BTreeMap::new() };
         let latest = siblings.visible(Policy::OneValue);
         let mut entries: BTreeMap<Bytes, Visibility> = BTreeMap::new();
         for version in siblings.versions() {
@@ -72,7 +72,7 @@ impl Indexing {
             }
         }
         let of_listings = entries.into_iter().map(|(entry, visibility)| (entry, visibility.encode()));
-        of_listings.chain(expiry_entry(key, siblings).map(|entry| (entry, Bytes::new()))).collect()
+        of_listings.chain(expiry_entry(key, record).map(|entry| (entry, Bytes::new()))).collect()
     }
 
     /// Returns the disk keys of all index entries of a value of `key`. Entries that are too long for a disk key are logged and
@@ -102,7 +102,8 @@ impl Engine {
         RecordChange { key, before, now, .. }: &RecordChange,
     ) {
         // If only the hints have changed, the index entries stay the same.
-        if before.as_ref().map(|record| &record.siblings) == now.as_ref().map(|record| &record.siblings) {
+        let [old, new] = [before, now].map(|record| record.as_ref().map(|it| (&it.siblings, it.last_dot)));
+        if old == new {
             return;
         }
         let [before, now] = [before, now].map(|record| self.indexing.entries(key, record.as_ref()));

@@ -7,7 +7,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::expiries::record_of_entry;
 use super::index::decode_index_entry;
-use super::tombstones::{is_reapable, reindex_tombstone};
+use super::tombstones::reindex_tombstone;
 use super::{Engine, HINT_TOTALS, decode_stored, hint_key, token_range};
 use crate::database::{Batch, BatchWriter, EngineError, Keyspace, Tokens, contains, token_of};
 
@@ -56,7 +56,7 @@ impl Engine {
                 for (entry, value) in self.indexing.entries(&key, Some(&record)) {
                     batch.insert(Keyspace::Index, entry, value);
                 }
-                if is_reapable(&record) {
+                if record.is_reapable() {
                     reindex_tombstone(batch, disk_key, encoded);
                 }
             })?;

@@ -13,7 +13,7 @@ use cartwheel_core::version::{Digest, Siblings};
 use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
-use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range, tombstones};
+use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
 use crate::database::{EngineError, Entries, KeyRange, Keyspace, end_of_prefix};
 use crate::yielding::yielding;
 
@@ -117,7 +117,7 @@ impl Engine {
         self.page(records, limit, |record| record.hints.is_empty())
     }
 
-    /// Returns a page of the records that contain only tombstones and have no hints, in key order.
+    /// Returns a page of the reapable records, in key order.
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
@@ -129,7 +129,7 @@ impl Engine {
                 .and_then(|encoded| decode_stored(&disk_key, encoded)))
         });
         // The index can have too many entries if an older release did not update it. So the record decides.
-        self.page(records, limit, tombstones::is_reapable)
+        self.page(records, limit, Record::is_reapable)
     }
 
     /// Returns the first of `records` that are readable and wanted. A page is limited in number and in bytes, but can always

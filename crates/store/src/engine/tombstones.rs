@@ -10,13 +10,8 @@ use crate::database::{Batch, BatchWriter, EngineError, Keyspace};
 /// The name of the marker in `meta` that the index is complete.
 pub const INDEXED: &str = "tombstones_indexed";
 
-/// Returns true if the record contains only tombstones and has no hints.
-pub fn is_reapable(record: &Record) -> bool {
-    !record.siblings.is_empty() && !record.siblings.is_found() && record.hints.is_empty()
-}
-
 pub fn index_tombstone(batch: &mut Batch, disk_key: &[u8], RecordChange { before, now, .. }: &RecordChange) {
-    match (before.as_ref().is_some_and(is_reapable), now.as_ref().is_some_and(is_reapable)) {
+    match (before.as_ref().is_some_and(Record::is_reapable), now.as_ref().is_some_and(Record::is_reapable)) {
         (false, true) => batch.insert(Keyspace::Tombstones, disk_key, []),
         (true, false) => batch.remove(Keyspace::Tombstones, disk_key),
         _ => {}
@@ -47,7 +42,7 @@ impl Engine {
         let (mut found, mut writer) = (0, BatchWriter::new(&self.db, Batch::default()));
         for entry in self.db.snapshot().iter(Keyspace::Records) {
             let (disk_key, encoded) = entry?;
-            if decode_stored(&disk_key, encoded.clone()).is_some_and(|(_, record)| is_reapable(&record)) {
+            if decode_stored(&disk_key, encoded.clone()).is_some_and(|(_, record)| record.is_reapable()) {
                 writer.add(|batch| reindex_tombstone(batch, disk_key, encoded))?;
                 found += 1;
             }

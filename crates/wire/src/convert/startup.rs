@@ -70,6 +70,7 @@ impl From<&NodeConfig> for proto::Config {
             digest_reply_bytes_min: config.digest_reply_bytes_min,
             fallbacks_fill_reads: config.fallbacks_fill_reads,
             storage_wait_max: config.storage_wait_max.map(to_nanos),
+            tombstone_retention: config.tombstone_retention.map(to_nanos),
             announces_features: config.announces_features,
             compares_clocks: config.compares_clocks,
             repairs_off: encode_repairs(config.healing),
@@ -130,6 +131,7 @@ impl TryFrom<proto::Config> for NodeConfig {
         });
         decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
         decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
+        decoded.tombstone_retention = config.tombstone_retention.map(Duration::from_nanos);
         decoded.announces_features = config.announces_features;
         decoded.compares_clocks = config.compares_clocks;
         Ok(decoded)

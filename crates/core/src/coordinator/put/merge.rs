@@ -27,9 +27,7 @@ impl Puts {
         if !cx.storage_has_room_for_values() || !cx.env.pending_storage.updates.admits(cx.time(), Work::New) {
             return Err(cx.too_many_values());
         }
-        if needs.total <= 1 {
-            cx.env.lone_writes.on_put(cx.env.boot.number);
-        }
+        cx.env.lone_writes.on_put(cx.env.boot.number, needs.total);
         // This write only names the put. A put that begins with its state never applies it.
         let (context, value) = (Context::EMPTY, Value::Tombstone.into());
         let write =

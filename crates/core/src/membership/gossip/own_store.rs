@@ -24,7 +24,11 @@ impl Gossip {
                 self.start_yielding(cx, seen);
             }
         }
-        if !self.keeps_old_data() && self.has_forgotten_its_consent(cx, theirs) {
+        // A former member has to pass on what it has acknowledged since it was last heard of.
+        let has_stranded_writes = theirs.is_gone(cx.me())
+            && cx.env.cluster.is_active(cx.me())
+            && cx.env.lone_writes.to_save().is_some();
+        if has_stranded_writes || self.has_forgotten_its_consent(cx, theirs) {
             self.start_yielding(cx, cx.env.boot.number);
         }
         if self.startup.remaining_data == RemainingData::Unknown
@@ -58,9 +62,14 @@ impl Gossip {
             return false;
         };
         let was_asked = saved.is_active(cx.me()) && saved.ring.phase().is_none();
-        let has_missed_reaping = was_asked && theirs.reaping_fence() > self.agreed_fence.max(saved.fence);
+        let has_missed = |fence| was_asked && fence > self.agreed_fence.max(saved.fence);
         let is_noticed = !cx.has(Flaw::ReapingForgottenByRestart) && !cx.has(Flaw::CopyTakenForLatest);
-        is_noticed && own.status.is_active() && (has_missed_reaping || own.progress.seen > self.saved.ring)
+        let has_forgotten = match self.startup.remaining_data {
+            RemainingData::Used => false,
+            RemainingData::Stale => has_missed(theirs.reaping_fence()),
+            _ => has_missed(theirs.fence_saved_by_all()) || own.progress.seen > self.saved.ring,
+        };
+        is_noticed && own.status.is_active() && has_forgotten
     }
 
     /// Checks whether `theirs` shows that this node has to fetch all its partitions, although it keeps its data. It has
@@ -68,25 +77,23 @@ impl Gossip {
     pub(super) fn lacks_data(cx: &Cx, theirs: &Cluster) -> bool {
         let Some(_) = cx.env.boot.cluster else { return Self::has_lost_disk(cx, theirs) };
         let (me, own) = (cx.me(), &cx.env.cluster);
-        let has_missed_steps =
-            own.is_active(me) && theirs.ring.epoch().0 > own.ring.epoch().0.saturating_add(1);
+        let has_missed_steps = own.is_active(me) && theirs.ring.has_left_behind(&own.ring);
         theirs.is_active(me) && (has_missed_steps || Self::last_boot_of_unknown_store(cx, theirs).is_some())
     }
 
-    pub fn yields_for_damage(&self, env: &Env) -> bool {
-        self.startup.is_damaged(env)
-    }
-
     pub(super) fn keeps_old_data(&self) -> bool {
-        self.startup.remaining_data == RemainingData::Used
+        matches!(self.startup.remaining_data, RemainingData::Used | RemainingData::Stale)
     }
 
-    /// Lets this node go on with its data if the other members cannot do without it. It has no vote on what it lacks
-    /// until it has fetched that.
+    /// Lets this node go on with its data if that is merely stale, or if the other members cannot do without it. It has no
+    /// vote on what it lacks until it has fetched that.
     pub(super) fn keep_data_if_needed(&mut self, cx: &mut Cx) {
         if self.startup.decide_to_keep_data(cx.env, cx.time()) {
-            cx.event(Event::OldDataKept);
-            self.change(cx, Cluster::record_kept_copy);
+            if self.startup.remaining_data == RemainingData::Used {
+                cx.event(Event::OldDataKept);
+            }
+            cx.env.lone_writes.on_copy_kept();
+            self.change(cx, Cluster::void_stamps);
             cx.env.needs_recovery = true;
             self.set_lost(cx, true);
         }
@@ -117,6 +124,7 @@ impl Gossip {
     ) {
         self.startup.note_rejection(cx.time(), from);
         if self.is_ready() && is_proven && by.life < cx.env.boot.life() {
+            self.startup.is_displaced = true;
             self.start_yielding(cx, cx.env.boot.number);
         }
     }
@@ -133,7 +141,7 @@ impl Gossip {
             {
                 self.save(cx);
             }
-            self.startup.start_yielding(seen);
+            self.startup.start_yielding(cx.time(), seen);
             self.is_known_to_majority = false;
             self.send_digest_to_all(cx);
             cx.event(Event::OldCopy { seen, number: cx.env.boot.number });
@@ -142,9 +150,9 @@ impl Gossip {
 
     /// Notes which members there are now, so that this node asks the right ones. It does not adopt the state: if it saved
     /// the fence of its peers, its disk would pass as the latest one after a restart.
-    pub(super) fn note_state_while_yielding(&mut self, cx: &mut Cx, theirs: &Cluster, ready: bool) {
+    pub(super) fn note_state_while_yielding(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster) {
         let known = Arc::clone(self.startup.latest_cluster(cx.env));
-        self.startup.note_state(cx.env, theirs, ready);
+        self.startup.note_state(cx.env, from, theirs);
         for (node, before, member) in
             self.startup.latest_cluster(cx.env).members.changed_since(&known.members)
         {
@@ -160,12 +168,12 @@ impl Gossip {
         self.startup.decide_to_put_data_aside(cx.env, cx.time()).then_some(self.startup.seen_boot)
     }
 
-    /// Returns `None` if there is nothing to rescue. Nobody accepts writes from a node that has left or was removed.
+    /// Returns `None` if there is nothing to rescue.
     pub fn rescue_order(&self, env: &Env, now: Instant) -> Option<RescueOrder> {
-        let LoneBoots { first: first_boot, were_heard } = env.lone_writes.boots?;
+        let LoneBoots { first: first_boot, were_heard, are_shared } = env.lone_writes.boots?;
         let cluster = Arc::clone(self.startup.latest_cluster(env));
         let is_possible = self.startup_state() == StartupState::Yielding
-            && !cluster.is_gone(env.config.node)
+            && (!are_shared || cluster.is_gone(env.config.node))
             && env.config.flaw != Some(Flaw::OldCopyDropsNewWrites);
         let needs_hints = were_heard && cluster.fence > env.cluster.fence;
         let receivers = self.startup.ready_members(env, now);
@@ -247,7 +255,7 @@ impl Gossip {
     /// have the same state.
     pub(super) fn note_compared(&mut self, cx: &mut Cx, from: NodeId, theirs: Option<&Cluster>) {
         if self.startup_state() == StartupState::Yielding {
-            return;
+            return self.startup.note_state(cx.env, from, theirs.unwrap_or(&cx.env.cluster));
         }
         self.startup.compared_with.insert(from);
         let cluster = theirs.unwrap_or(&cx.env.cluster);

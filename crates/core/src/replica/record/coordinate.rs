@@ -21,21 +21,27 @@ impl Record {
     ) -> Result<Dot, UpdateError> {
         let (dot, past, written_at, value) = match &write.value {
             WriteContent::Value(value) => {
-                let dot = self.next_dot(&write.context.0, mint, continuous_since)?;
                 let past = self.past_of(write, past_entries_max, policy);
+                // Behind a value that lives on, no write can replace the expired ones of the same actor. So they must not pile up.
+                let is_left = |version: &&Version| version.has_expired() && !past.contains(version.dot);
+                let mut left = self.siblings.versions().iter().filter(is_left);
+                let is_blocked = self.last_dot.is_some_and(|last| left.any(|it| it.dot.actor == last.actor));
+                let dot = self.next_dot(
+                    &write.context.0,
+                    mint,
+                    if is_blocked { u64::MAX } else { continuous_since },
+                )?;
                 (dot, past, self.time_of(write, policy), value.clone())
             }
             WriteContent::Changed(mutation) => {
                 // The change must not give a new life to a value that has expired, but is still stored.
                 self.siblings = self.siblings.expired(write.expired_until());
                 let held = MergedValue::of(&self.siblings, mutation.op.kind());
-                // If the record keeps a version of its own actor that the change does not replace, the new actor must
-                // start: a past cannot contain a later dot of an actor without containing the earlier ones.
-                let has_foreign = self.last_dot.is_some_and(|last| held.has_foreign(last.actor));
+                let may_continue = self.last_dot.is_some_and(|last| held.may_follow(last));
                 let empty = VersionVector::EMPTY;
                 let context = mutation.context.as_ref().map_or(&empty, |context| &context.0);
                 let dot =
-                    self.next_dot(context, mint, if has_foreign { u64::MAX } else { continuous_since })?;
+                    self.next_dot(context, mint, if may_continue { continuous_since } else { u64::MAX })?;
                 let value = held.updated(mutation, dot, write.request).map_err(UpdateError::Mutation)?;
                 // The past contains exactly the versions that were merged. It does not contain the context of the
                 // client, which may know versions that have not arrived here yet.
@@ -77,6 +83,10 @@ impl Record {
         if policy == Policy::OneValue && !self.may_be_outdated(write) {
             seen.join(&self.siblings.context().0);
         }
+        for tombstone in self.spent_tombstones(&write.context.0) {
+            seen.join(&tombstone.past);
+            seen.insert(tombstone.dot);
+        }
         let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
         let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
         if seen.entries().len() + seen.attempt_entries().len() <= entries_max
@@ -85,6 +95,22 @@ impl Record {
             return seen;
         }
         pruned(&seen, &self.actors(), entries_max)
+    }
+
+    /// Returns the tombstones that a write with `context` replaces without having read them, because they are no conflict for a
+    /// client: the [stamped](super::Stamp) ones, and those of expired values. None may take an earlier sibling of its actor along.
+    fn spent_tombstones(&self, context: &VersionVector) -> impl Iterator<Item = &Version> {
+        let (versions, is_stamped) = (self.siblings.versions(), self.is_stamped());
+        let is_needed = move |other: &Version, Dot { actor, counter }| {
+            let is_earlier = other.dot.actor == actor && other.dot.counter < counter;
+            // The past of the write would remove content of a data type.
+            (is_earlier || matches!(other.value, Value::DataType(_)))
+                && !other.has_expired()
+                && !context.contains(other.dot)
+        };
+        versions.iter().filter(move |it| {
+            is_stamped || (it.has_expired() && !versions.iter().any(|other| is_needed(other, it.dot)))
+        })
     }
 
     pub(super) fn actors(&self) -> Vec<Actor> {

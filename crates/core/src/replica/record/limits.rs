@@ -10,6 +10,9 @@ use crate::version::{SIBLINGS_MAX, Siblings, Value};
 /// The maximum number of entries in the pasts of all siblings together. Only contexts of other keys add so many.
 const PAST_ENTRIES_MAX: usize = 1 << 17;
 
+/// The tombstones of expired values are no siblings for a client, but a record must have room for them too.
+const VERSIONS_MAX: usize = SIBLINGS_MAX + SIBLINGS_MAX / 2;
+
 /// Checks the state that `write` leaves, against `bytes_max` and the state before.
 pub(super) fn check_growth(
     write: &Write,
@@ -23,7 +26,11 @@ pub(super) fn check_growth(
     let (count, bytes) = (before.versions().len(), before.value_bytes());
     // The past of a write that replaces all siblings has their entries, and their dots.
     let has_long_pasts = past_entries(after) > PAST_ENTRIES_MAX.max(past_entries(before) + count);
-    if after.outgrows(bytes, bytes_max) || after.outnumbers(count, SIBLINGS_MAX) || has_long_pasts {
+    let unexpired =
+        |state: &Siblings| state.versions().iter().filter(|version| !version.has_expired()).count();
+    let has_too_many =
+        unexpired(after) > SIBLINGS_MAX.max(unexpired(before)) || after.outnumbers(count, VERSIONS_MAX);
+    if after.outgrows(bytes, bytes_max) || has_too_many || has_long_pasts {
         return Err(UpdateError::SiblingsTooLarge { bytes });
     }
     Ok(())

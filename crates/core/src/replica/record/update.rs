@@ -139,6 +139,7 @@ impl Update {
                 };
                 homes_added = record.add_hints(*hint_home);
             }
+            Self::Merge { .. } if let Some(stamp) = self.stamp() => dot = record.set_stamp(stamp)?,
             Self::Merge { siblings, owed: hint_home, policy } => {
                 record.merge(siblings, *policy);
                 homes_added = record.add_hints(*hint_home);

@@ -71,6 +71,13 @@ impl History {
         self.records.iter().fold(Siblings::default(), merge).expired(now)
     }
 
+    fn sum(&self) -> i128 {
+        match MergedValue::of_any(&self.read(self.now)).as_ref().map(|value| value.state()) {
+            Some(State::Counter(counter)) => counter.value(),
+            _ => 0,
+        }
+    }
+
     fn unexpired(&self) -> impl Iterator<Item = u64> {
         self.writes.iter().filter(|(_, expiry)| !expiry.is_due(self.now)).map(|(step, _)| *step)
     }
@@ -140,13 +147,25 @@ cartwheel_laws::laws! {
         history.unexpired().all(has) && !history.read(WallTime(history.now.0 + DATA_TYPE_TTL_US)).is_found()
     }
 
+    /// The first replica renews the counter before each step, whereas the others may find their copies expired.
+    fn a_counter_that_is_renewed_in_time_loses_nothing(steps: Steps) -> bool {
+        let steps = steps.into_iter().flat_map(|step| [(4, 0, 0), step]).collect();
+        let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
+        let renewals = history.writes.iter().map(|(step, _)| *step).filter(|step| step % 2 == 1);
+        renewals.map(|step| 1 << (2 * step)).all(|bit| history.sum() & bit != 0)
+    }
+
+    fn a_write_without_a_context_takes_no_living_value_along(steps: Steps) -> bool {
+        let blind = steps.into_iter().map(|(choice, at, random)| (if choice % 5 == 3 { 4 } else { choice }, at, random));
+        let history = History::of_plain_values(blind.collect(), Policy::KeepSiblings);
+        let state = history.read(history.now);
+        history.unexpired().all(|step| state.versions().iter().any(|it| it.value == Value::Data(name(step))))
+    }
+
     /// Each increment has two bits of its own, so the sum shows how often it counts.
     fn a_counter_counts_each_increment_for_its_time_and_none_twice(steps: Steps) -> bool {
         let history = History::of_changes(steps, |step| Op::Counter(1 << (2 * step)));
-        let sum = match MergedValue::of_any(&history.read(history.now)).as_ref().map(|value| value.state()) {
-            Some(State::Counter(counter)) => counter.value(),
-            _ => 0,
-        };
+        let sum = history.sum();
         let all: i128 = history.writes.iter().map(|(step, _)| 1 << (2 * step)).sum();
         history.unexpired().all(|step| sum & 1 << (2 * step) != 0) && sum & !all == 0
     }
@@ -160,4 +179,33 @@ fn a_change_of_an_expired_counter_begins_at_zero() {
     let history = History::of_changes(steps, |_| Op::Counter(1));
     let value = MergedValue::of_any(&history.read(history.now)).unwrap();
     assert!(matches!(value.state(), State::Counter(counter) if counter.value() == 1), "{value:?}");
+}
+
+#[test]
+fn expired_values_do_not_pile_up_beside_one_that_stays() {
+    let mut steps = vec![(4, 0, 0)];
+    steps.extend([[(4, 0, 1), (0, 0, 0)]; 14].concat());
+    assert_eq!(History::of_plain_values(steps, Policy::KeepSiblings).records[0].siblings.versions().len(), 3);
+}
+
+#[test]
+fn a_remove_does_not_wait_for_expired_changes() {
+    let mut steps = vec![(4, 0, 0)];
+    steps.extend([(1, 1, 1); DATA_TYPE_TTL_US as usize]);
+    steps.push((4, 0, 0));
+    let history =
+        History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
+    let op = Op::Set(SetOp { adds: vec![], removes: vec![name(history.now.0)] });
+    let value =
+        WriteContent::Changed(Arc::new(Mutation { op, context: Some(history.read(history.now).context()) }));
+    let write = Write {
+        request: RequestId(0),
+        context: Context::EMPTY,
+        value,
+        written_at: history.now,
+        expiry: Expiry::NEVER,
+    };
+    let (_, change) = coordinate(write, 0, Policy::KeepSiblings).apply(Some(&history.records[0])).unwrap();
+    let value = MergedValue::of_any(&change.siblings).unwrap();
+    assert_eq!((value.value_bytes(), value.deferred().len()), (0, 0));
 }

@@ -78,11 +78,11 @@ pub fn execute(
             StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
         }
         StorageOp::ScanTombstones { after, limit } => {
-            let fits = |_: &Key, record: &Record| !record.siblings.is_found() && record.hints.is_empty();
+            let fits = |_: &Key, record: &Record| record.is_reapable();
             StorageCompletion::Page { ticket, result: Ok(page(disk, after.as_ref(), limit, fits)) }
         }
         StorageOp::ScanExpired { now, limit } => {
-            let fits = |_: &Key, record: &Record| record.siblings.next_expiry().is_due(now);
+            let fits = |_: &Key, record: &Record| record.next_expiry().is_due(now);
             StorageCompletion::Page { ticket, result: Ok(page(disk, None, limit, fits)) }
         }
         StorageOp::Scan { scan } => {

@@ -77,10 +77,13 @@ fn work_of(
         let cluster = &scenario.cluster;
         // Nodes remove a tombstone once all homes have it. A node that has left can have some on an old copy of its disk.
         let reaps = !cluster.reap_after.is_zero() && cluster.anti_entropy && !process.is_gone();
+        // A tombstone may have to wait several times.
+        let is_brief = |retention| retention <= scenario.settle.duration() / 8;
+        let awaits_retained = reaps && process.config.tombstone_retention.is_some_and(is_brief);
         let will_expire = || {
-            let has_sweeper = scenario.expiry.is_some() && !process.is_gone();
-            has_sweeper
-                && !process.disk.scan_expired(beyond_the_run(scenario, agenda, nodes), 1).records.is_empty()
+            let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
+            let due = || process.disk.scan_expired(beyond_the_run(scenario, agenda, nodes), u32::MAX).records;
+            has_sweeper && due().iter().any(|(_, state)| awaits_retained || state.is_found())
         };
         [
             ("hints", process.disk.hints()),
@@ -92,7 +95,7 @@ fn work_of(
             ("partitions to hand over", status.handoff_open()),
             ("records to mend", status.rebuilding()),
             ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
-            ("or more values that will expire", usize::from(will_expire())),
+            ("or more values that will expire, or retained tombstones", usize::from(will_expire())),
             ("pending membership updates", usize::from(!status.membership_idle())),
             (
                 "unfinished departures",

@@ -107,7 +107,6 @@ impl Simulator<'_> {
         self.finish_stop(node);
         self.inform(|oracle, snapshot| oracle.on_disk_lost(snapshot, node));
         self.faults.healing.note_loss(self.agenda.now(), 0);
-        self.meter.count(Counter::Amnesias);
         self.start(node);
     }
 

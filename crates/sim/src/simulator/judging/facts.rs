@@ -209,7 +209,7 @@ impl Facts {
                 self.end_suspicion(now_ns, node, NodeIndex::from_id(*peer));
             }
             // The node begins as after a start.
-            Output::Event(Event::OldDataKept) => {
+            Output::Event(Event::OldDataKept | Event::OldCopy { .. }) => {
                 self.nodes[node.position()].peers.iter_mut().for_each(|peer| peer.is_compared = false);
             }
             _ => {}

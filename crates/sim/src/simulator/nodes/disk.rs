@@ -25,7 +25,7 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
-use self::damage::{Gaps, Removals, is_reapable, is_removal};
+use self::damage::{Gaps, Removals, is_removal};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
 use crate::scenario::DiskSpec;
@@ -393,7 +393,7 @@ impl Disk {
             },
             None => self.records.remove(key),
         };
-        match (before.as_ref().is_some_and(is_reapable), record.is_some_and(is_reapable)) {
+        match (before.as_ref().is_some_and(Record::is_reapable), record.is_some_and(Record::is_reapable)) {
             (false, true) => _ = self.tombstones.insert(key.clone()),
             (true, false) => _ = self.tombstones.remove(key),
             _ => {}

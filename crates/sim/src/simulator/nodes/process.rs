@@ -19,6 +19,8 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherClusterKeys, FurtherKeys, Scenario, Span};
 use crate::simulator::streams::{Component, Stream, Streams};
 
+const EXPIRY_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+
 #[derive(Debug)]
 pub(crate) struct Process {
     pub config: NodeConfig,
@@ -170,11 +172,15 @@ impl Process {
 
 /// Returns the settings of the first node. Those of the others differ only in the id.
 pub(crate) fn config(scenario: &Scenario, further: &FurtherKeys, ring: Ring) -> NodeConfig {
-    let FurtherClusterKeys { fallbacks_fill_reads, storage_wait_max } = further.cluster;
+    let FurtherClusterKeys { fallbacks_fill_reads, storage_wait_max, tombstone_retention } = further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
     if let Some(wait) = storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
+    }
+    config.tombstone_retention = tombstone_retention.filter(|it| !it.is_zero()).map(Span::duration);
+    if config.tombstone_retention.is_some() {
+        config.expiry_interval = Some(EXPIRY_INTERVAL);
     }
     config
 }
@@ -205,7 +211,7 @@ fn base_config(scenario: &Scenario, ring: Ring) -> Config {
         gossip_interval: cluster.gossip_interval.duration(),
         start_wait: cluster.gossip_interval.duration(),
         handoff_interval: cluster.hint_interval.duration(),
-        expiry_interval: scenario.expiry.as_ref().map(|_| std::time::Duration::from_secs(1)),
+        expiry_interval: scenario.expiry.as_ref().map(|_| EXPIRY_INTERVAL),
         reap_after: (!cluster.reap_after.is_zero()).then(|| cluster.reap_after.duration()),
         background_latency_target: cluster.background_latency_target.0.map(Span::duration),
         background_window: cluster.background_window.duration(),

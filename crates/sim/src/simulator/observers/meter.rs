@@ -166,6 +166,7 @@ impl Meter {
             CoreEvent::Reaped { .. } => Counter::TombstonesReaped,
             CoreEvent::BackgroundThrottled { .. } => Counter::BackgroundThrottles,
             CoreEvent::RecordDamaged { .. } => Counter::RecordsDamaged,
+            CoreEvent::OldCopy { .. } => Counter::Amnesias,
             CoreEvent::OldDataKept => Counter::OldDataKept,
             CoreEvent::RecordMended { .. } => Counter::RecordsMended,
             _ => return,

@@ -178,7 +178,7 @@ impl StoppedRun<'_> {
             role: role.into(),
             siblings: record.siblings.versions().iter().map(|version| self.version_state(version)).collect(),
             is_durable: *disk.durable(key) == record.siblings,
-            counts_on: record.last_dot.map(|dot| dot.to_string()),
+            counts_on: record.last_dot.filter(|_| !record.is_stamped()).map(|dot| dot.to_string()),
             owed_to: record.hints.iter().map(NodeId::to_string).collect(),
             disk_waits: self.pending_storage(node, key),
         }

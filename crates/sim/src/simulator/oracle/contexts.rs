@@ -2,17 +2,19 @@
 //!
 //! If a context covered another write, the client's next put would replace a version that the client has never seen.
 //! The oracle knows the ground truth: which write each dot stands for, and what the client of each write had seen.
+//!
+//! Any write may replace a tombstone that is expired or stamped. Contexts then cover it, and what it had replaced.
 
 use std::collections::BTreeMap;
 
 use cartwheel_check::WriteId;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::version::{Actor, Dot};
+use cartwheel_core::version::{Actor, Dot, Siblings, Value};
 use cartwheel_core::{Answer, Key};
 
 use super::{ClusterSnapshot, Findings, Promise, client_view, seconds};
 use crate::simulator::lookup::Lookup;
-use crate::simulator::workload::Truth;
+use crate::simulator::workload::{Truth, WriteSet};
 
 /// A write: the number of its dot, its id, and its [place](Truth::place).
 type IssuedWrite = (u64, WriteId, usize);
@@ -21,6 +23,9 @@ type IssuedWrite = (u64, WriteId, usize);
 pub struct ContextOracle {
     writes: Lookup<Key, BTreeMap<Actor, Vec<IssuedWrite>>>,
     calls: Lookup<(NodeId, CallId), Key>,
+    stamped: Lookup<Key, WriteSet>,
+    /// The expired or stamped tombstones that writes have replaced, and all that they knew.
+    spent: Lookup<Key, WriteSet>,
 }
 
 impl ContextOracle {
@@ -28,6 +33,33 @@ impl ContextOracle {
         let Some(place) = truth.place(write) else { return };
         let of_key = self.writes.get_or_insert_with(key.clone(), BTreeMap::new);
         of_key.entry(dot.actor).or_default().push((dot.counter, write, place));
+    }
+
+    pub fn on_stamped(&mut self, truth: &Truth, key: &Key, tombstones: &Siblings) {
+        self.stamped.get_or_insert_with(key.clone(), WriteSet::default).join(&truth.known_in(tombstones));
+    }
+
+    /// A coordinator has turned `before` into `after`. The function returns the spent tombstones that this has replaced although the
+    /// client had not read them, and all that they knew.
+    pub fn on_replaced(
+        &mut self,
+        truth: &Truth,
+        key: &Key,
+        before: &Siblings,
+        after: &Siblings,
+    ) -> Option<WriteSet> {
+        let is_stamped = |write| self.stamped.get(key).is_some_and(|all| truth.is_among(write, all));
+        let gone = before
+            .versions()
+            .iter()
+            .filter(|it| it.value == Value::Tombstone && !after.versions().contains(it));
+        let spent =
+            gone.filter_map(|it| truth.of_version(it).filter(|write| it.has_expired() || is_stamped(*write)));
+        let mut unread = spent.filter(|write| !truth.is_among(*write, &truth.known_in(after))).peekable();
+        unread.peek()?;
+        let spent = truth.known_to(unread);
+        self.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
+        Some(spent)
     }
 
     /// Returns the writes of the actor of `last` that have counters above `after`, up to that dot.
@@ -42,6 +74,10 @@ impl ContextOracle {
     }
 
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        [self.stamped.get_mut(key), self.spent.get_mut(key)]
+            .into_iter()
+            .flatten()
+            .for_each(|it| it.forget_before(floor));
         if let Some(of_key) = self.writes.get_mut(key) {
             of_key.values_mut().for_each(|writes| writes.retain(|(.., place)| *place >= floor));
             of_key.retain(|_, writes| !writes.is_empty());
@@ -83,7 +119,8 @@ impl ContextOracle {
     /// superseded it.
     fn find_unknown_write(&self, truth: &Truth, key: &Key, answer: &Answer) -> Option<(Dot, WriteId)> {
         let writes = self.writes.get(key)?;
-        let known = truth.known_in(&answer.siblings);
+        let mut known = truth.known_in(&answer.siblings);
+        self.spent.get(key).into_iter().for_each(|spent| known.join(spent));
         answer.context().0.entries().iter().find_map(|covered| {
             let of_actor = writes.get(&covered.actor)?.iter();
             let mut within = of_actor.filter(|(counter, ..)| *counter <= covered.counter);

@@ -48,7 +48,8 @@ impl Oracle {
 
     /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        if self.known.losses.may_have_last_copy(node) {
+        let is_single = |key| snapshot.statuses().any(|status| status.effective_props_of_key(key).n == 1);
+        if self.known.losses.may_have_last_copy(node) || snapshot.disk(node).keys().any(is_single) {
             self.excuse_reaped_writes(snapshot, node, |_| true);
         }
     }

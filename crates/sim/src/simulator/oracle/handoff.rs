@@ -31,6 +31,8 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 pub struct HandoffOracle {
     /// The acknowledged writes of each key. One of them is named, to look up the others in the ground truth.
     acked: BTreeMap<Key, (WriteId, WriteSet)>,
+    /// The expired or stamped tombstones that writes have replaced unread, and all that they knew.
+    spent: BTreeMap<Key, WriteSet>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +53,12 @@ impl HandoffOracle {
         }
     }
 
+    pub fn on_replaced_unread(&mut self, key: &Key, spent: &WriteSet) {
+        self.spent.entry(key.clone()).or_default().join(spent);
+    }
+
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
+        self.spent.get_mut(key).into_iter().for_each(|spent| spent.forget_before(floor));
         self.acked.get_mut(key).into_iter().for_each(|(_, writes)| writes.forget_before(floor));
     }
 
@@ -132,6 +139,7 @@ impl HandoffOracle {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
+        self.spent.get(removal.key).into_iter().for_each(|spent| kept.join(spent));
         if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
             findings.add_missing(Promise::HandoffSafe, removal.key, Missing::Write(write), || {
                 removal.describe(snapshot, &format!("it was the last durable copy of {write}"))

@@ -39,6 +39,11 @@ impl ReapedTombstones {
         }
     }
 
+    /// A write has replaced tombstones that its client had not read. For gets, they are like reaped ones.
+    pub fn on_replaced_unread(&mut self, key: &Key, known_to_them: &WriteSet) {
+        self.keys.entry(key.clone()).or_default().optional_writes.join(known_to_them);
+    }
+
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
         if let Some(known) = self.keys.get_mut(key) {
             known.optional_writes.forget_before(floor);

@@ -26,8 +26,10 @@ impl Oracle {
         change: &Change,
     ) {
         match update {
+            _ if update.is_stamp() => return self.contexts.on_stamped(snapshot.truth, key, before),
             Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);
+                self.note_spent_tombstones(snapshot.truth, key, before, &change.siblings);
                 let entries_max = snapshot.processes[node.position()].config.past_entries_max as usize;
                 self.siblings.on_coordinated(
                     &self.contexts,
@@ -88,6 +90,13 @@ impl Oracle {
         let states = (before, &change.siblings);
         self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
         self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
+    }
+
+    fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
+        if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
+            self.known.reaped_tombstones.on_replaced_unread(key, &spent);
+            self.handoff.on_replaced_unread(key, &spent);
+        }
     }
 
     fn check_attempts(

@@ -163,6 +163,7 @@ fn action(update: &Update, truth: &Truth) -> String {
             WriteContent::Changed(mutation) => format!("coordinates {}", datatype::change(&mutation.op)),
         },
         Update::CoordinateWithin { coordinate, .. } => action(coordinate, truth),
+        Update::Merge { .. } if update.is_stamp() => "stamps the tombstone".into(),
         Update::Merge { siblings: merged, .. } => format!("merges {}", siblings(merged, truth)),
         Update::Owe { home } => format!("stores a hint for {home}"),
         Update::Redirect { home, to } => {

@@ -62,6 +62,7 @@ pub(crate) fn response(result: &Result<Answer, ClientError>, truth: &Truth) -> F
 pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, truth: &Truth) -> Fields {
     let kind = match update {
         Update::Coordinate { .. } | Update::CoordinateWithin { .. } => "coordinate",
+        Update::Merge { .. } if update.is_stamp() => "stamp",
         Update::Merge { .. } => "merge",
         Update::Owe { .. } => "store_hint",
         Update::Redirect { .. } => "redirect_hint",

@@ -107,7 +107,9 @@ impl RecordChange {
     /// The result has neither hints nor homes.
     pub fn new(update: &Update, [before, after]: [&Siblings; 2], change: &Change, truth: &Truth) -> Self {
         let incoming = match update {
-            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => State::of(siblings, truth),
+            Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } if !update.is_stamp() => {
+                State::of(siblings, truth)
+            }
             _ => State::default(),
         };
         let issued = update.write().zip(change.dot).and_then(|(write, dot)| {

@@ -95,6 +95,8 @@ pub struct Config {
     pub announces_features: bool,
     #[prost(bool, tag = "49")]
     pub compares_clocks: bool,
+    #[prost(uint64, optional, tag = "50")]
+    pub tombstone_retention: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {

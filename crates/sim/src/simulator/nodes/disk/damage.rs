@@ -40,12 +40,8 @@ impl Gaps {
     }
 }
 
-pub fn is_reapable(record: &Record) -> bool {
-    !record.siblings.is_found() && record.hints.is_empty()
-}
-
 pub fn is_removal(before: Option<&Record>, after: Option<&Record>) -> bool {
-    after.map_or(before.is_some(), |after| is_reapable(after) && !before.is_some_and(is_reapable))
+    after.map_or(before.is_some(), |after| after.is_reapable() && !before.is_some_and(Record::is_reapable))
 }
 
 impl Disk {

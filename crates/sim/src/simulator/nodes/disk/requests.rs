@@ -251,9 +251,9 @@ impl Disk {
     }
 
     pub fn scan_expired(&self, now: WallTime, limit: u32) -> Page {
-        let due = self.records.iter().filter(|(_, record)| record.siblings.next_expiry().is_due(now));
+        let due = self.records.iter().filter(|(_, record)| record.next_expiry().is_due(now));
         let mut due: Vec<_> = due.collect();
-        due.sort_by_key(|(key, record)| (record.siblings.next_expiry(), *key));
+        due.sort_by_key(|(key, record)| (record.next_expiry(), *key));
         self.page(due.into_iter(), limit)
     }
 

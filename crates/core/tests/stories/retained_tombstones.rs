@@ -1,0 +1,107 @@
+//! Tests tombstones that outlast old copies of disks.
+
+use std::time::Duration;
+
+use cartwheel_core::version::Context;
+use cartwheel_core::{Event, Quorum};
+
+use crate::LONG;
+use crate::lab::{DiskCopy, TestCluster, key};
+
+const RETENTION: Duration = Duration::from_secs(200);
+const TWO_ROUNDS: Duration = Duration::from_secs(45);
+
+fn cluster_with_milk() -> TestCluster {
+    let mut cluster = TestCluster::new(3);
+    (cluster.expiry_interval, cluster.tombstone_retention) = (Some(Duration::from_secs(1)), Some(RETENTION));
+    restart(&mut cluster, Vec::new());
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster
+}
+
+fn restart(cluster: &mut TestCluster, copies: Vec<DiskCopy>) {
+    cluster.restart_all(copies);
+    (1..=3).for_each(|node| cluster.read_clocks(node));
+    cluster.advance(LONG);
+}
+
+fn delete_and_stamp(cluster: &mut TestCluster) {
+    let read = cluster.get(1, Quorum::All);
+    let context = cluster.reply(read).unwrap().as_ref().unwrap().context();
+    cluster.delete_key(1, key(), context);
+    cluster.advance(TWO_ROUNDS);
+}
+
+fn records(cluster: &TestCluster) -> [usize; 3] {
+    [1, 2, 3].map(|node| cluster.records(node))
+}
+
+fn starts_over(cluster: &TestCluster) -> usize {
+    cluster.log.iter().filter(|line| line.ends_with("it starts over")).count()
+}
+
+#[test]
+fn a_tombstone_waits_without_rounds_and_across_restarts_and_then_goes() {
+    let mut cluster = cluster_with_milk();
+    delete_and_stamp(&mut cluster);
+    let fence = cluster.status(1).cluster().fence;
+    cluster.advance(RETENTION / 2);
+    restart(&mut cluster, Vec::new());
+    assert_eq!((records(&cluster), cluster.status(1).cluster().fence), ([1; 3], fence));
+    cluster.advance(RETENTION / 2 + TWO_ROUNDS);
+    assert_eq!(records(&cluster), [0; 3]);
+}
+
+#[test]
+fn a_retained_tombstone_is_no_sibling_of_a_write_without_a_context() {
+    for node in 1..=3 {
+        let mut cluster = cluster_with_milk();
+        delete_and_stamp(&mut cluster);
+        cluster.put(node, "bread", Context::EMPTY);
+        let read = cluster.get(1, Quorum::All);
+        assert_eq!(cluster.reply(read).unwrap().as_ref().unwrap().siblings.versions().len(), 1);
+        cluster.advance(RETENTION + TWO_ROUNDS);
+        assert_eq!(cluster.disk(node).0, ["bread"]);
+    }
+}
+
+#[test]
+fn young_copies_are_merged_and_bring_nothing_back() {
+    let mut cluster = cluster_with_milk();
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    delete_and_stamp(&mut cluster);
+    restart(&mut cluster, copies);
+    assert_eq!(cluster.count_events(|event| matches!(event, Event::OldCopy { .. })), 2);
+    assert_eq!((cluster.count_events(|event| *event == Event::OldDataKept), starts_over(&cluster)), (0, 0));
+    let read = cluster.get(1, Quorum::All);
+    assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
+    cluster.advance(2 * (RETENTION + TWO_ROUNDS));
+    assert_eq!(records(&cluster), [0; 3]);
+}
+
+#[test]
+fn a_merged_copy_voids_the_stamps_of_other_nodes() {
+    let mut cluster = cluster_with_milk();
+    let last_home = cluster.status(1).cluster().ring.preference_list(key().token(), 3).homes()[2];
+    let copy = cluster.copy_disk(last_home.0);
+    delete_and_stamp(&mut cluster);
+    restart(&mut cluster, vec![copy]);
+    cluster.advance(RETENTION + TWO_ROUNDS);
+    assert_eq!(records(&cluster), [1; 3]);
+}
+
+#[test]
+fn after_a_reaping_only_a_copy_from_before_the_stamp_is_put_aside() {
+    for is_from_before in [true, false] {
+        let mut cluster = cluster_with_milk();
+        let before = cluster.copy_disk(2);
+        delete_and_stamp(&mut cluster);
+        let copy = if is_from_before { before } else { cluster.copy_disk(2) };
+        cluster.advance(RETENTION + TWO_ROUNDS);
+        assert_eq!(records(&cluster), [0; 3]);
+        restart(&mut cluster, vec![copy]);
+        assert_eq!(starts_over(&cluster), usize::from(is_from_before));
+        let read = cluster.get(1, Quorum::All);
+        assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
+    }
+}
