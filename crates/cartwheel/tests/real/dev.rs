@@ -95,9 +95,9 @@ fn parse_node(line: &str) -> (SocketAddr, Pid) {
     (http, Pid::from_raw(pid.parse().expect("a number")).expect("a pid"))
 }
 
-/// The number of consecutive ports for four nodes. The HTTP ports have steps of 10, and each peer port follows the HTTP
-/// port.
-const PORTS: u16 = 32;
+/// The number of consecutive ports for four nodes. The HTTP ports have steps of 10, and the ports for peers and HTTPS
+/// follow each.
+const PORTS: u16 = 33;
 /// The distance between the protocol-buffers port and the HTTP port of a node.
 const PB_OFFSET: u16 = 11;
 
