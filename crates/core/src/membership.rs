@@ -6,6 +6,7 @@ mod cancel;
 mod cluster;
 mod failure_detector;
 mod feature;
+mod generation;
 mod gossip;
 mod history;
 mod identity;
@@ -17,9 +18,11 @@ mod member;
 mod members;
 mod metadata;
 mod plan;
+mod plan_risks;
 mod raise;
 mod register;
 mod startup;
+mod stop;
 mod store_copies;
 mod swim;
 
@@ -29,6 +32,7 @@ pub use crate::former_names::{Opaque, Others, Rules, SwimIgnored, membership::*}
 pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub use feature::Feature;
+pub use generation::{Callee, base_name, member_name};
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
 pub(crate) use identity::are_equal_for_drivers;
 pub(crate) use liveness::{Liveness, on_probe_timer};
@@ -39,8 +43,10 @@ pub use metadata::{
     METADATA_BYTES_MAX, METADATA_ENTRIES_MAX, METADATA_NAME_BYTES_MAX, Metadata, MetadataError, MetadataValue,
 };
 pub use plan::{Change, Departure, Plan, PlanError};
+pub use plan_risks::PlanRisks;
 pub use register::Register;
 pub(crate) use startup::StartupState;
+pub use stop::{MemberCondition, StopCheck, StopObstacle};
 pub(crate) use store_copies::StoreMarks;
 pub use store_copies::{BootConflict, BootId, NotReadyReason, PeerAdmission, StoreMark};
 pub use swim::IgnoredSwimMessages;

@@ -133,7 +133,10 @@ impl Node {
                 self.machines.on_client(cx, request, EmptyFallbacks::NeverCount);
             }
             NodeInput::Base(Input::Admin(request)) => self.machines.on_admin(cx, request),
-            NodeInput::Base(Input::Peer { from, message }) => self.machines.on_peer(cx, from, message),
+            NodeInput::Base(Input::Peer { from, message }) => {
+                self.machines.gossip.note_caller(cx, from, &message);
+                self.machines.on_peer(cx, from, message);
+            }
             NodeInput::Base(Input::Storage(completion)) => self.machines.on_storage(cx, completion),
             NodeInput::Base(Input::Timeout) => self.machines.on_timeout(cx),
             NodeInput::Base(Input::Coverage(request)) => self.machines.on_listing(cx, request),

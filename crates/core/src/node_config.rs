@@ -11,6 +11,9 @@ use crate::config::Config;
 pub struct NodeConfig {
     /// The settings that [`Node::new`](crate::Node::new) takes too.
     pub base: Config,
+    /// The only founder listens this long on an empty disk before it founds a cluster, because it may have lost its disk. The time must
+    /// exceed the longest pause between two calls of a peer, which depends on the driver. The default is 0.
+    pub founding_wait: Duration,
     /// If homes cannot be reached, fallbacks without the key fill the quorum of a get that a whole home, or a node with a
     /// copy, has answered. Otherwise, such a get fails.
     pub fallbacks_fill_reads: bool,
@@ -29,6 +32,7 @@ impl NodeConfig {
     pub fn of_former_driver(base: Config) -> Self {
         Self {
             base,
+            founding_wait: Duration::ZERO,
             fallbacks_fill_reads: false,
             storage_wait_max: None,
             announces_features: false,
@@ -42,7 +46,14 @@ impl From<Config> for NodeConfig {
     fn from(base: Config) -> Self {
         let storage_wait_max = Some(base.request_timeout / 5);
         let compares_clocks = base.expiry_interval.is_some();
-        Self { base, fallbacks_fill_reads: true, storage_wait_max, announces_features: true, compares_clocks }
+        Self {
+            base,
+            founding_wait: Duration::ZERO,
+            fallbacks_fill_reads: true,
+            storage_wait_max,
+            announces_features: true,
+            compares_clocks,
+        }
     }
 }
 

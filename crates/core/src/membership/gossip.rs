@@ -12,6 +12,7 @@
 //!   founders. The ring may have changed since the cluster was founded.
 //! - *A new node* takes part once an operator has let it join, and gossip has told it so.
 
+mod founding;
 mod own_store;
 mod planted_bugs;
 
@@ -74,6 +75,8 @@ pub(crate) struct Gossip {
     is_store_damaged: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
+    /// The time of the start, or of the last call that has kept this node from founding a cluster.
+    quiet_since: Instant,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -107,7 +110,7 @@ pub(crate) struct WorkInProgress {
 
 impl Gossip {
     pub fn new(now: Instant, boot: LastBoot) -> Self {
-        Self { startup: StartupCheck::new(now), boot, ..Self::default() }
+        Self { startup: StartupCheck::new(now), boot, quiet_since: now, ..Self::default() }
     }
 
     pub fn startup_state(&self) -> StartupState {
@@ -153,7 +156,10 @@ impl Gossip {
             self.update_own_entry(cx);
         }
         let is_alone = cx.env.cluster.members.keys().all(|node| *node == cx.me());
-        if is_alone && cx.env.cluster.is_active(cx.me()) {
+        if is_alone
+            && cx.env.cluster.is_active(cx.me())
+            && (cx.env.boot.cluster.is_some() || self.may_found(cx))
+        {
             self.take_part(cx);
         }
         self.send_digest_to_many(cx);
@@ -424,7 +430,8 @@ impl Gossip {
             return self.rearm(cx);
         }
         if self.startup_state() == StartupState::Waiting {
-            if cx.env.boot.cluster.is_some() && self.startup.is_time_up(cx.env, cx.time()) {
+            let is_time_up = cx.env.boot.cluster.is_some() && self.startup.is_time_up(cx.env, cx.time());
+            if is_time_up || founding::is_lone_founder(cx.env) {
                 self.take_part_if_ready(cx, false);
             }
             self.send_digest_to_many(cx);

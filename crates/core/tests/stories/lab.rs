@@ -122,6 +122,11 @@ impl TestCluster {
         Self::founded(nodes, ring(nodes))
     }
 
+    /// Returns a cluster with one founder and N = 1.
+    pub fn of_one() -> Self {
+        Self::founded(1, Ring::new(&[NodeId(1)], PARTITIONS, 1).unwrap())
+    }
+
     /// Returns a cluster that an earlier release has founded. From now on, nodes start with this release.
     pub fn of_earlier_release(nodes: u64) -> Self {
         let mut cluster = Self::founded(nodes, ring_of_earlier_release(nodes));
@@ -236,6 +241,9 @@ impl TestCluster {
         };
         let mut outbox = Outbox::new();
         let mut config = cartwheel_core::NodeConfig::from(config);
+        if config.founders.len() == 1 {
+            (config.n, config.founding_wait) = (1, Duration::from_secs(4));
+        }
         config.fallbacks_fill_reads = self.fallbacks_fill_reads;
         config.announces_features = self.announces_features;
         let started = Node::start(config, boot, self.clock(node), &mut outbox);

@@ -8,6 +8,7 @@ mod forwards;
 mod lab;
 mod leaving;
 mod listings;
+mod lone_founder;
 mod long_timeouts;
 mod old_copies;
 mod props;

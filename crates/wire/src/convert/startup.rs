@@ -49,6 +49,7 @@ impl From<&NodeConfig> for proto::Config {
             anti_entropy_interval: to_nanos(config.anti_entropy_interval),
             gossip_interval: to_nanos(config.gossip_interval),
             start_wait: to_nanos(config.start_wait),
+            founding_wait: to_nanos(config.founding_wait),
             handoff_interval: to_nanos(config.handoff_interval),
             background_window: to_nanos(config.background_window),
             reap_after: config.reap_after.map(to_nanos),
@@ -129,6 +130,7 @@ impl TryFrom<proto::Config> for NodeConfig {
             flaw: None,
         });
         decoded.fallbacks_fill_reads = config.fallbacks_fill_reads;
+        decoded.founding_wait = Duration::from_nanos(config.founding_wait);
         decoded.storage_wait_max = config.storage_wait_max.map(Duration::from_nanos);
         decoded.announces_features = config.announces_features;
         decoded.compares_clocks = config.compares_clocks;

@@ -637,6 +637,7 @@ fn node_input(g: &mut Gen) -> NodeInput {
 fn node_config(g: &mut Gen) -> NodeConfig {
     let mut config = NodeConfig::from(config(g));
     config.fallbacks_fill_reads = any(g);
+    config.founding_wait = span(g);
     config.storage_wait_max = option(g, span);
     config.announces_features = any(g);
     config.compares_clocks = any(g);

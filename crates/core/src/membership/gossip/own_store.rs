@@ -274,18 +274,10 @@ impl Gossip {
         }
         let may_begin = match cx.env.boot.cluster {
             Some(_) => self.startup.has_heard_enough(cx.env, cx.time()),
-            None => ready || Self::is_being_founded(cx),
+            None => ready || self.may_found(cx),
         };
         if may_begin {
             self.take_part(cx);
         }
-    }
-
-    /// Checks whether this node is a founder, and more than half of the founders have announced themselves.
-    fn is_being_founded(cx: &Cx) -> bool {
-        let founders = &cx.env.config.founders;
-        let is_known =
-            |node: &&NodeId| cx.env.cluster.members.get(node).is_some_and(|member| !member.boots.is_empty());
-        founders.contains(&cx.me()) && 2 * founders.iter().filter(is_known).count() > founders.len()
     }
 }

@@ -95,6 +95,8 @@ pub struct Config {
     pub announces_features: bool,
     #[prost(bool, tag = "49")]
     pub compares_clocks: bool,
+    #[prost(uint64, tag = "51")]
+    pub founding_wait: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {

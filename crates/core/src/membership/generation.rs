@@ -1,0 +1,110 @@
+//! Decides which member a name means. This module has no side effects.
+//!
+//! The id of a member follows from its name, and an id that has gone never returns. So a node that finds its name gone, and has no
+//! data, takes the name of its next *generation*: `n4` becomes `n4~2`. To the protocol, that is a new node. Configurations,
+//! certificates and operators go on saying `n4`.
+
+use alloc::format;
+use alloc::string::String;
+
+use super::Cluster;
+use crate::id::NodeId;
+use crate::message::{LivenessMessage, Message};
+
+/// Returns `name` without the number of its generation.
+pub fn base_name(name: &str) -> &str {
+    let is_generation = |(_, number): &(&str, &str)| number.parse::<u32>().is_ok_and(|number| number > 1);
+    name.rsplit_once('~').filter(is_generation).map_or(name, |(base, _)| base)
+}
+
+/// Returns the member that an operator means by `name`: its latest known generation, unless `name` has a number itself.
+pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
+    let latest = generations(name).take_while(|it| name == base_name(name) && is_known(it)).last();
+    latest.unwrap_or_else(|| name.into())
+}
+
+fn generations(base: &str) -> impl Iterator<Item = String> {
+    [base.into()].into_iter().chain((2..).map(move |number: u32| format!("{base}~{number}")))
+}
+
+impl Cluster {
+    /// Returns the id for [`member_name`].
+    pub fn member_id(&self, name: &str) -> NodeId {
+        NodeId::from_name(&member_name(name, |it| self.members.contains_key(&NodeId::from_name(it))))
+    }
+
+    /// Returns the first generation of `name` that has not gone.
+    pub fn next_name(&self, name: &str) -> String {
+        generations(base_name(name))
+            .find(|name| !self.is_gone(NodeId::from_name(name)))
+            .expect("the members are finite")
+    }
+}
+
+/// The node that a caller has reached, compared with the one that it has called.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Callee {
+    Intended,
+    /// The caller has the name from its configuration, or the called node has lost its generation with its disk.
+    OtherGeneration,
+}
+
+impl Callee {
+    /// Returns `None` if the node with the name `own` must refuse the call.
+    pub fn of(called: &str, own: &str) -> Option<Self> {
+        let callee = if called == own { Self::Intended } else { Self::OtherGeneration };
+        (base_name(called) == base_name(own)).then_some(callee)
+    }
+
+    /// Another generation takes only the messages by which both sides learn who the members are. It must not store or vote in
+    /// the place of the intended one.
+    pub fn takes(self, message: &Message) -> bool {
+        self == Self::Intended
+            || matches!(message, Message::Membership(_) | Message::Liveness(LivenessMessage::Ping))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+    use crate::Key;
+    use crate::id::OpId;
+    use crate::membership::MemberStatus;
+    use crate::message::ReplicaMessage;
+    use crate::ring::Ring;
+
+    cartwheel_laws::laws! {
+        fn a_plain_name_means_the_node_that_has_joined_last(joins: u8) -> bool {
+            let mut cluster = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
+            let mut names = Vec::new();
+            for _ in 0..joins % 12 {
+                let name = cluster.next_name(names.last().map_or("n4", String::as_str));
+                assert!(!names.contains(&name));
+                for status in [MemberStatus::Joining, MemberStatus::Member, MemberStatus::Left] {
+                    assert_eq!(cluster.next_name("n4"), name);
+                    cluster.set_status(NodeId::from_name(&name), status);
+                    assert_eq!(cluster.member_id("n4"), NodeId::from_name(&name));
+                }
+                names.push(name);
+            }
+            names.iter().skip(1).all(|name| cluster.member_id(name) == NodeId::from_name(name))
+        }
+
+        fn all_generations_gossip_and_only_the_intended_one_votes(called: u8, own: u8) -> bool {
+            let name = |base, number: u8| generations(base).nth(usize::from(number % 3)).unwrap();
+            let callee = Callee::of(&name("n4", called), &name("n4", own)).unwrap();
+            let read = Message::Replica(ReplicaMessage::Read { op: OpId(1), key: Key::new(b"b", b"k") });
+            callee.takes(&Message::Liveness(LivenessMessage::Ping))
+                && callee.takes(&read) == (called % 3 == own % 3)
+                && Callee::of(&name("n4", called), &name("n5", own)).is_none()
+        }
+    }
+
+    #[test]
+    fn only_a_number_above_one_names_a_generation() {
+        assert_eq!(["n4~2", "n4~", "n4~1", "a~b"].map(base_name), ["n4", "n4~", "n4~1", "a~b"]);
+    }
+}

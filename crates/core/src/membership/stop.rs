@@ -1,0 +1,130 @@
+//! Decides whether a member may stop, so that no key loses its default quorum or its last copy. This module has no side effects.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+/// What the members have reported.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct StopCheck {
+    pub is_ring_changing: bool,
+    /// The lowest number of homes that any key has.
+    pub homes_min: u8,
+    /// All active members, by name. An error says why a member does not answer.
+    pub members: BTreeMap<String, Result<MemberCondition, String>>,
+}
+
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct MemberCondition {
+    /// The reason why the member takes no requests.
+    pub held_back: Option<String>,
+    pub is_fetching: bool,
+    /// The number of keys with a hint, by the name of their home.
+    pub hints: BTreeMap<String, u64>,
+    pub has_open_handoff: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StopObstacle<'a> {
+    RingChange,
+    Silent { member: &'a str, why: &'a str },
+    HeldBack { member: &'a str, why: &'a str },
+    Fetching { member: &'a str },
+    Hints { member: &'a str, home: &'a str, keys: u64 },
+    Handoff { member: &'a str },
+}
+
+impl StopCheck {
+    /// Returns what must end before `stopping` may stop. A silent member counts even if it shares no key with that one, because it may
+    /// hold hints for any home.
+    pub fn obstacles(&self, stopping: &str) -> Vec<StopObstacle<'_>> {
+        if !self.members.contains_key(stopping) {
+            return Vec::new();
+        }
+        let mut found = Vec::from_iter(self.is_ring_changing.then_some(StopObstacle::RingChange));
+        for (member, condition) in &self.members {
+            found.extend(match condition {
+                _ if member == stopping => None,
+                Err(why) => Some(StopObstacle::Silent { member, why }),
+                Ok(MemberCondition { held_back: Some(why), .. }) => {
+                    Some(StopObstacle::HeldBack { member, why })
+                }
+                Ok(condition) => condition.is_fetching.then_some(StopObstacle::Fetching { member }),
+            });
+            let Ok(condition) = condition else { continue };
+            let hints = condition.hints.iter().filter(|(home, keys)| *home != stopping && **keys > 0);
+            found.extend(hints.map(|(home, &keys)| StopObstacle::Hints { member, home, keys }));
+            found.extend(condition.has_open_handoff.then_some(StopObstacle::Handoff { member }));
+        }
+        found
+    }
+
+    /// Checks whether some keys would lose the majority of their homes. Waiting does not change that.
+    pub fn has_too_few_homes(&self, stopping: &str) -> bool {
+        self.homes_min < 3 && self.members.contains_key(stopping)
+    }
+}
+
+impl fmt::Display for StopObstacle<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RingChange => f.write_str("the ring is changing"),
+            Self::Silent { member, why } => write!(f, "{member} does not answer: {why}"),
+            Self::HeldBack { member, why } => write!(f, "{member} takes no requests: {why}"),
+            Self::Fetching { member } => write!(f, "{member} is still fetching its data"),
+            Self::Hints { member, home, keys: 1 } => write!(f, "{member} has 1 hint for {home}"),
+            Self::Hints { member, home, keys } => write!(f, "{member} has {keys} hints for {home}"),
+            Self::Handoff { member } => write!(f, "{member} may still have records for other homes"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NAMES: [&str; 4] = ["n1", "n2", "n3", "n4"];
+
+    fn name(number: u8) -> &'static str {
+        NAMES[usize::from(number) % NAMES.len()]
+    }
+
+    fn healthy() -> StopCheck {
+        let members = NAMES.map(|name| (name.into(), Ok(MemberCondition::default()))).into();
+        StopCheck { is_ring_changing: false, homes_min: 3, members }
+    }
+
+    fn may_stop(check: &StopCheck) -> Vec<&str> {
+        NAMES.into_iter().filter(|name| check.obstacles(name).is_empty()).collect()
+    }
+
+    cartwheel_laws::laws! {
+        fn while_a_member_lacks_data_only_that_one_may_stop(lacking: u8, holder: u8, how: u8) -> bool {
+            let (mut check, well) = (healthy(), MemberCondition::default());
+            let (member, condition) = match how % 4 {
+                0 => (lacking, Err(String::new())),
+                1 => (lacking, Ok(MemberCondition { held_back: Some(String::new()), ..well })),
+                2 => (lacking, Ok(MemberCondition { is_fetching: true, ..well })),
+                _ => (holder, Ok(MemberCondition { hints: [(name(lacking).into(), 1)].into(), ..well })),
+            };
+            check.members.insert(name(member).into(), condition);
+            may_stop(&healthy()) == NAMES && may_stop(&check) == [name(lacking)]
+        }
+
+        fn while_data_moves_no_member_may_stop(holder: u8, is_ring_changing: bool) -> bool {
+            let mut check = StopCheck { is_ring_changing, ..healthy() };
+            let condition = MemberCondition { has_open_handoff: !is_ring_changing, ..MemberCondition::default() };
+            check.members.insert(name(holder).into(), Ok(condition));
+            may_stop(&check).is_empty() && check.obstacles("no member").is_empty()
+        }
+
+        fn enough_homes_keep_their_majority_without_one(homes: u8) -> bool {
+            let homes_min = homes % 6 + 1;
+            StopCheck { homes_min, ..healthy() }.has_too_few_homes("n1") == (2 * (homes_min - 1) <= homes_min)
+        }
+    }
+}
