@@ -121,7 +121,7 @@ impl<'a> Simulator<'a> {
                 .with_request_timeout(scenario.cluster.request_timeout.ns()),
             calls: Calls::default(),
             host: None,
-            operator: Operator::default(),
+            operator: Operator::new(further),
             faults: Faults::new(scenario, streams),
             rest: RestPhase::default(),
             oracle: Oracle::new(scenario, further),

@@ -37,12 +37,21 @@ pub struct FurtherClusterKeys {
     /// A node refuses new work while its store has a queue of this length. With 0, there is no such limit. The default is
     /// that of a real node.
     pub storage_wait_max: Option<Span>,
+    /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
+    /// not wait, and an operator lists the other members in its configuration.
+    pub founding_wait: Option<Span>,
+    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached.
+    pub careful_operators: Option<bool>,
 }
 
 impl FurtherKeys {
     /// Each key is listed with its section. The reader refuses a key that is missing here.
-    pub(super) const PATHS: &[(&str, &str)] =
-        &[("cluster", "fallbacks_fill_reads"), ("cluster", "storage_wait_max")];
+    pub(super) const PATHS: &[(&str, &str)] = &[
+        ("cluster", "fallbacks_fill_reads"),
+        ("cluster", "storage_wait_max"),
+        ("cluster", "founding_wait"),
+        ("cluster", "careful_operators"),
+    ];
 }
 
 impl ScenarioFile {

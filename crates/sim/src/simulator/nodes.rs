@@ -190,7 +190,8 @@ impl Nodes {
         }
     }
 
-    /// The only founder would found another cluster on an empty disk. So an operator lists the other members in its place.
+    /// Without a wait, the only founder would found another cluster on an empty disk. So an operator lists
+    /// the other members in its place.
     fn list_other_members(&mut self) {
         let founder = self[NodeIndex::FIRST].config.node;
         let saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());

@@ -18,7 +18,7 @@ use super::faults::fault_log::{FaultLog, Origin, Strike};
 use super::nodes::Nodes;
 use super::observers::meter::Meter;
 use crate::node_index::NodeIndex;
-use crate::scenario::{Counter, Fault, share};
+use crate::scenario::{Counter, Fault, FurtherKeys, share};
 
 const RETRY_NS: u64 = 200_000_000;
 
@@ -27,6 +27,7 @@ pub(crate) struct Operator {
     tasks: Vec<MembershipTask>,
     plans: Vec<PlanTask>,
     settings: Vec<SettingTask>,
+    is_careful: bool,
 }
 
 /// An operator can look at the nodes, but changes them only by a [`Command`].
@@ -41,6 +42,10 @@ pub(crate) struct Console<'a> {
 pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
+    pub fn new(further: &FurtherKeys) -> Self {
+        Self { is_careful: further.cluster.careful_operators == Some(true), ..Self::default() }
+    }
+
     pub fn is_idle(&self) -> bool {
         self.tasks.iter().all(MembershipTask::is_done)
             && self.plans.iter().all(|task| task.is_done)
@@ -52,7 +57,9 @@ impl Simulator<'_> {
     /// Lets the operator take a step, and passes its command to the node.
     pub fn operate(&mut self, step: impl FnOnce(&mut Operator, &mut Console<'_>) -> Option<Command>) {
         let (operator, mut console) = self.console();
-        if let Some((node, request)) = step(operator, &mut console) {
+        if let Some((node, request)) = step(operator, &mut console)
+            && !(operator.is_careful && needs_unreachable_node(console.nodes, node, &request.op))
+        {
             self.handle(node, Input::Admin(request));
         }
     }
@@ -136,4 +143,19 @@ impl Simulator<'_> {
         let Self { operator, nodes, agenda, calls, faults, meter, .. } = self;
         (operator, Console { nodes, agenda, calls, fault_log: &mut faults.log, meter })
     }
+}
+
+/// A risk to last copies stops no operator, because a node is destroyed before it is removed.
+fn needs_unreachable_node(nodes: &Nodes, asked: NodeIndex, op: &AdminOp) -> bool {
+    let Some(status) = nodes[asked].status() else { return false };
+    let unreachable = status.unreachable(|node| nodes[NodeIndex::from_id(node)].node.is_none());
+    let cluster = status.cluster();
+    let risks = match op {
+        AdminOp::Commit { .. } => {
+            cluster.plan().ok().map(|plan| cluster.risks_of_commit(&plan, &unreachable))
+        }
+        AdminOp::Cancel { dead } => Some(cluster.risks_of_cancel(dead, &unreachable)),
+        _ => None,
+    };
+    risks.is_some_and(|risks| !risks.awaited.is_empty())
 }

@@ -2,7 +2,7 @@
 
 use cartwheel_sim::nemesis::Budget;
 use cartwheel_sim::report::Counter;
-use cartwheel_sim::{Report, Scenario, run};
+use cartwheel_sim::{Report, Scenario, ScenarioFile, run};
 
 /// `rest` continues the section `[cluster]`.
 fn scenario(rest: &str) -> Scenario {
@@ -19,6 +19,19 @@ fn with_faults(cluster: &str, faults: &[&str]) -> Scenario {
 
 fn count(report: &Report, counter: Counter) -> u64 {
     report.counters.get(&counter).copied().unwrap_or(0)
+}
+
+#[test]
+fn careful_operators_commit_nothing_while_a_member_is_down() {
+    let faults =
+        ["crash = { at = '500ms', lasts = '1500ms', node = 3 }", "raise_n = { at = '600ms', n = 3 }"];
+    let mut file = ScenarioFile::from(with_faults("nodes = 3\nn = 2", &faults));
+    for is_careful in [false, true] {
+        file.further.cluster.careful_operators = Some(is_careful);
+        let report = file.run(1);
+        assert_eq!(count(&report, Counter::NRaises), u64::from(!is_careful), "{report}");
+        assert!(report.expectations_hold, "{report}");
+    }
 }
 
 #[test]

@@ -18,7 +18,10 @@ use crate::views::report::Traffic;
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {
-        if node == NodeIndex::FIRST && self.scenario.cluster.nodes == 1 {
+        if node == NodeIndex::FIRST
+            && self.scenario.cluster.nodes == 1
+            && self.nodes[node].config.founding_wait.is_zero()
+        {
             self.nodes.list_other_members();
         }
         let process = &mut self.nodes[node];

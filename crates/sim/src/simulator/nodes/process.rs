@@ -170,9 +170,10 @@ impl Process {
 
 /// Returns the settings of the first node. Those of the others differ only in the id.
 pub(crate) fn config(scenario: &Scenario, further: &FurtherKeys, ring: Ring) -> NodeConfig {
-    let FurtherClusterKeys { fallbacks_fill_reads, storage_wait_max } = further.cluster;
+    let FurtherClusterKeys { fallbacks_fill_reads, storage_wait_max, founding_wait, .. } = further.cluster;
     let mut config = NodeConfig::from(base_config(scenario, ring));
     config.fallbacks_fill_reads = fallbacks_fill_reads.unwrap_or(config.fallbacks_fill_reads);
+    config.founding_wait = founding_wait.map_or(config.founding_wait, Span::duration);
     if let Some(wait) = storage_wait_max {
         config.storage_wait_max = (!wait.is_zero()).then(|| wait.duration());
     }
