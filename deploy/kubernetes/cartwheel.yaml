@@ -121,7 +121,7 @@ spec:
         prometheus.io/port: "8098"
         prometheus.io/path: /metrics
     spec:
-      # The hook `preStop` waits at most this long. To delete all pods at once, give `kubectl delete pod` a shorter --grace-period.
+      # The hook `preStop` waits at most this long.
       terminationGracePeriodSeconds: 3600
       securityContext:
         runAsNonRoot: true
@@ -155,9 +155,10 @@ spec:
             - { name: pb, containerPort: 8087 }
             - { name: peer, containerPort: 8099 }
           # A node is ready before it has fetched what it lacks. So the next one stops only when no key loses its quorum by that.
+          # When all pods are deleted, the first one that stops never returns. So the hook waits only a minute for a node that is down.
           lifecycle:
             preStop:
-              exec: { command: ["/cartwheel", "cluster", "ok-to-stop", "--wait"] }
+              exec: { command: ["/cartwheel", "cluster", "ok-to-stop", "--wait", "--give-up-after", "60"] }
           # A node with a large store needs some time to open it.
           startupProbe:
             httpGet: { path: /health, port: http }

@@ -1,9 +1,11 @@
 //! `cartwheel cluster ok-to-stop` checks that no key loses its quorum or its last copy if a member is stopped.
 
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use cartwheel_node::ClusterReport;
+use bytes::Bytes;
+use cartwheel_core::membership::{MemberCondition, StopCheck, member_name};
+use http::Method;
 use serde::Serialize;
 
 use super::client::{Client, patiently};
@@ -26,6 +28,9 @@ pub struct Args {
     /// Wait until the member can be stopped.
     #[arg(long)]
     wait: bool,
+    /// Stop waiting when other members have been down for this long, as when the whole cluster is stopped. The exit status is 1.
+    #[arg(long, value_name = "SECONDS", requires = "wait")]
+    give_up_after: Option<u64>,
     /// Accept that keys with fewer than three homes lose their quorum, or their last copy.
     #[arg(long)]
     allow_few_homes: bool,
@@ -33,16 +38,27 @@ pub struct Args {
 
 pub async fn run(
     client: &Client,
-    Args { name, wait, allow_few_homes }: Args,
+    Args { name, wait, give_up_after, allow_few_homes }: Args,
     json: bool,
 ) -> Result<ExitCode, String> {
-    let cluster = patiently(async || client.cluster().await).await?;
-    let name = &name.unwrap_or(cluster.node.clone());
-    let mut last = Vec::new();
-    let waits_for = loop {
-        let now = obstacles(&patiently(async || survey(client).await).await?, name)?;
-        if now.is_empty() || !wait {
-            break now;
+    let (mut last, mut all_ran_at) = (Vec::new(), Instant::now());
+    let (name, member, check, waits_for) = loop {
+        let survey = patiently(async || survey(client).await).await?;
+        let member = stopping_member(&survey, name.as_deref())?;
+        let check = stop_check(&survey);
+        let now: Vec<String> = check.obstacles(&member).iter().map(ToString::to_string).collect();
+        let is_other = |node: &&NodeSurvey| node.name != member && check.members.contains_key(&node.name);
+        let gives_up = match give_up_after {
+            Some(seconds) if is_any_down(client, survey.nodes.iter().filter(is_other)).await => {
+                all_ran_at.elapsed().as_secs() >= seconds
+            }
+            _ => {
+                all_ran_at = Instant::now();
+                false
+            }
+        };
+        if now.is_empty() || !wait || gives_up {
+            break (name.unwrap_or(survey.cluster.node), member, check, now);
         }
         if now != last {
             print_progress(&format!("waiting: {}", now.join("; ")));
@@ -50,11 +66,10 @@ pub async fn run(
         last = now;
         tokio::time::sleep(POLL_INTERVAL).await;
     };
-    let homes = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
-    if waits_for.is_empty() && homes < 3 && is_active(&cluster, name) && !allow_few_homes {
+    if waits_for.is_empty() && check.has_too_few_homes(&member) && !allow_few_homes {
         return Err(format!(
             "some keys have {}, and lose their quorum whenever one of these stops; --allow-few-homes accepts that",
-            counted(homes.into(), "home")
+            counted(check.homes_min.into(), "home")
         ));
     }
     let verdict = Verdict { node: name.clone(), ok: waits_for.is_empty(), waits_for };
@@ -65,54 +80,44 @@ pub async fn run(
     Ok(if verdict.ok { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn is_active(cluster: &ClusterReport, name: &str) -> bool {
-    cluster.members.iter().any(|it| it.name == name && ["member", "leaving"].contains(&it.status.as_str()))
-}
-
-/// Returns what must end before `name` may stop. An error means that waiting does not help.
-fn obstacles(Survey { cluster, nodes }: &Survey, name: &str) -> Result<Vec<String>, String> {
-    let member = |name: &str| cluster.members.iter().find(|member| member.name == name);
-    if member(name).is_none() {
+fn stopping_member(Survey { cluster, .. }: &Survey, name: Option<&str>) -> Result<String, String> {
+    let Some(name) = name else { return Ok(cluster.node.clone()) };
+    let is_known = |name: &str| cluster.members.iter().any(|member| member.name == name);
+    if !is_known(name) {
         return Err(format!("the cluster has no node {name:?}; `cartwheel cluster status` lists its nodes"));
     }
-    if !is_active(cluster, name) {
-        return Ok(Vec::new());
-    }
-    let mut found = Vec::new();
-    if cluster.ring.phase != "settled" {
-        found.push("the ring is changing".to_owned());
-    }
-    for node in nodes.iter().filter(|node| is_active(cluster, &node.name)) {
-        let is_recovering = member(&node.name).is_some_and(|member| member.recovering);
-        found.extend(lack_of_data(node, is_recovering).filter(|_| node.name != name));
-        found.extend(copies_for_others(node, name));
-    }
-    Ok(found)
+    Ok(member_name(name, is_known))
 }
 
-/// A silent member counts even if it shares no key with the node that is to stop, because it may hold hints for any home.
-fn lack_of_data(NodeSurvey { name, silent, report, .. }: &NodeSurvey, is_recovering: bool) -> Option<String> {
-    let Some(report) = report else {
-        return Some(format!("{name} does not answer: {}", silent.as_deref().unwrap_or_default()));
-    };
-    if !report.serves {
-        Some(format!(
-            "{name} takes no requests: {}",
-            report.held_back.as_deref().unwrap_or("it is not a member")
-        ))
-    } else if is_recovering || report.recovering + report.fetches > 0 {
-        Some(format!("{name} is still fetching its data"))
-    } else {
-        None
+fn stop_check(Survey { cluster, nodes }: &Survey) -> StopCheck {
+    let mut check = StopCheck::default();
+    check.is_ring_changing = cluster.ring.phase != "settled";
+    check.homes_min = cluster.ring.lowest_n_val.unwrap_or(u8::MAX).min(cluster.ring.n);
+    for NodeSurvey { name, silent, report, .. } in nodes {
+        let mut active =
+            cluster.members.iter().filter(|it| ["member", "leaving"].contains(&it.status.as_str()));
+        let Some(member) = active.find(|it| it.name == *name) else { continue };
+        let condition = report.as_ref().map(|report| {
+            let mut condition = MemberCondition::default();
+            let why = report.held_back.as_deref().unwrap_or("it is not a member");
+            condition.held_back = (!report.serves).then(|| why.to_owned());
+            condition.is_fetching = member.recovering || report.recovering + report.fetches > 0;
+            condition.hints = report.hints.iter().map(|hint| (hint.home.clone(), hint.keys)).collect();
+            condition.has_open_handoff = report.handoff_open > 0;
+            condition
+        });
+        check.members.insert(name.clone(), condition.ok_or_else(|| silent.clone().unwrap_or_default()));
     }
+    check
 }
 
-/// Describes the writes that `node` holds for homes that lack them. Those for `stopping` itself do not matter.
-fn copies_for_others(NodeSurvey { name, report, .. }: &NodeSurvey, stopping: &str) -> Vec<String> {
-    let Some(report) = report else { return Vec::new() };
-    let hints = report.hints.iter().filter(|hint| hint.home != stopping && hint.keys > 0);
-    let hints =
-        hints.map(|hint| format!("{name} has {} for {}", counted(hint.keys as usize, "hint"), hint.home));
-    let handoff = (report.handoff_open > 0).then(|| format!("{name} may still have records for other homes"));
-    hints.chain(handoff).collect()
+/// A node that opens its store has no report either, but it answers, and is worth waiting for.
+async fn is_any_down(client: &Client, nodes: impl Iterator<Item = &NodeSurvey>) -> bool {
+    for node in nodes.filter(|node| node.report.is_none()) {
+        let Ok(other) = client.other_node(node.http.as_deref().unwrap_or_default()) else { return true };
+        if other.send_with(Method::GET, "/health", &[], Bytes::new()).await.is_err() {
+            return true;
+        }
+    }
+    false
 }

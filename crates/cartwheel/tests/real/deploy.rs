@@ -110,6 +110,12 @@ fn systemd_can_start_a_node_with_a_disk_of_its_own() {
     assert!(!unit.lines().any(|line| line.starts_with("DynamicUser=")), "{unit}");
 }
 
+#[test]
+fn a_pod_does_not_wait_long_for_pods_that_are_deleted_with_it() {
+    let manifest = read(&deploy("kubernetes/cartwheel.yaml"));
+    assert!(manifest.contains(r#""ok-to-stop", "--wait", "--give-up-after""#), "{manifest}");
+}
+
 /// When a node is ready, other nodes may still have hints for it. Kubernetes cannot see them.
 #[test]
 fn kubernetes_leaves_time_for_hints_before_it_restarts_the_next_node() {

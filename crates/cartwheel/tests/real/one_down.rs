@@ -126,6 +126,9 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
         (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     };
     assert_eq!(ask(&cluster, &["n2", "--wait"]).0, Some(0));
+    wait_until("the cluster has an identity", || {
+        crate::membership::cluster_report(&cluster.nodes[0]).identity.is_some()
+    });
     let set_homes = |n_val: u8| {
         let (json, props) =
             ([("Content-Type", "application/json")], format!(r#"{{"props": {{"n_val": {n_val}}}}}"#));
@@ -151,6 +154,15 @@ fn a_node_is_ok_to_stop_only_while_the_others_hold_everything() {
         "{text}"
     );
     assert_eq!(ask(&cluster, &["n3", "--wait"]).0, Some(0), "it is stopped already");
+    assert_eq!(ask(&cluster, &["n2", "--wait", "--give-up-after", "0"]).0, Some(1));
+
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut namesake = crate::cluster::Node::new(&dir, "n3");
+    namesake.http = cluster.http(2);
+    namesake.configure("test", &[("n3", namesake.peer)]);
+    namesake.start();
+    wait_until("it is not taken for n3", || ask(&cluster, &["n2"]).1.contains("another cluster"));
+    namesake.kill();
 
     cluster.nodes[2].lose_disk();
     cluster.nodes[2].spawn();
