@@ -20,6 +20,7 @@ http = "127.0.0.1:21198"
 pb = "127.0.0.1:21187"
 peer = "127.0.0.1:21199"
 n = 1
+founding_wait_ms = 0
 partitions = 8
 flight_bytes_max = 0
 scrub_interval_ms = 0

@@ -98,10 +98,10 @@ async fn serve(settings: Settings, stop_with_input: bool) -> ExitCode {
                         Ok(()) => continue,
                         Err(error) => return stopped_with_error(&node, &error),
                     },
-                    Err(RunError::Gone(name)) => match cartwheel_node::set_aside(&settings) {
+                    Err(RunError::Gone { name, members }) => match cartwheel_node::set_aside(&settings) {
                         Ok(old) => {
                             tracing::info!(node, name, old = %old.display(), "this name has left the cluster; the node asks to join as a new member");
-                            settings.rename(&name);
+                            settings.rejoin_as(&name, members);
                             continue;
                         }
                         Err(error) => {

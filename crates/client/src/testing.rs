@@ -159,6 +159,7 @@ impl TestClusterBuilder {
         let config = |(index, (http, pb, peer)): (usize, &(SocketAddr, SocketAddr, SocketAddr))| ConfigFile {
             n,
             partitions: PARTITIONS,
+            founding_wait_ms: (n == 1).then_some(0),
             pb: Some(*pb),
             connections_max: 1_000,
             flight_bytes_max: Some(0),

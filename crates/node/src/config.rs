@@ -33,6 +33,10 @@ use crate::planted_bugs::PlantedBug;
 pub use quorum::QuorumSetting;
 pub use tls::{ClientTls, PeerTls, is_provable};
 
+/// Peers call a silent member at least every two seconds. A request that arrives during this time still succeeds, because the default
+/// timeout is longer.
+const FOUNDING_WAIT: Duration = Duration::from_millis(4_500);
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadPolicySetting {
@@ -75,6 +79,7 @@ pub struct ConfigFile {
     pub gossip_interval_ms: Option<u64>,
     pub swim_interval_ms: Option<u64>,
     pub start_wait_ms: Option<u64>,
+    pub founding_wait_ms: Option<u64>,
     pub handoff_interval_ms: Option<u64>,
     pub handoff_batch_max: Option<u32>,
     pub reap_after_ms: Option<u64>,
@@ -252,6 +257,7 @@ impl Settings {
             gossip_interval_ms: ms(core.gossip_interval),
             swim_interval_ms: ms(core.swim_interval),
             start_wait_ms: ms(core.start_wait),
+            founding_wait_ms: ms(core.founding_wait),
             handoff_interval_ms: ms(core.handoff_interval),
             handoff_batch_max: Some(core.handoff_batch_max),
             reap_after_ms: ms_or_off(core.reap_after),
@@ -358,6 +364,7 @@ impl ConfigFile {
         core.expiry_interval = Some(Duration::from_secs(1));
         core.reap_after = core.reap_after.max(Some(core.request_timeout));
         let mut core = NodeConfig::from(core);
+        core.founding_wait = self.founding_wait_ms.map_or(FOUNDING_WAIT, Duration::from_millis);
         core.fallbacks_fill_reads = self.fallbacks_fill_reads.unwrap_or(core.fallbacks_fill_reads);
         for (value, setting) in [
             (self.storage_wait_max_ms, &mut core.storage_wait_max),

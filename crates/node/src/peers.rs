@@ -18,13 +18,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Cluster, Contact, MemberStatus};
+use cartwheel_core::membership::{Cluster, Contact, MemberStatus, base_name};
 use cartwheel_core::message::Message;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use self::contact::Addresses;
-use self::generation::base_name;
 use self::handshake::{Caller, Credentials};
 use self::listener::PeerInput;
 use self::outgoing::Peer;
@@ -131,7 +130,8 @@ impl Peers {
         }
         let mut peer = Peer::new(name.to_owned(), address, self.queue_max);
         peer.planted_bug = self.planted_bug;
-        peer.configured = self.configured.get(&node).cloned();
+        let configured = |name| self.configured.get(&NodeId::from_name(name));
+        peer.configured = configured(name).or_else(|| configured(base_name(name))).cloned();
         let peer = Arc::new(peer);
         let run = outgoing::run(Arc::clone(&peer), Arc::clone(&self.credentials), self.peer_inputs.clone());
         let watch =
@@ -218,6 +218,8 @@ impl Peers {
 mod tests {
     use std::net::Ipv4Addr;
 
+    use cartwheel_core::membership::Callee;
+
     use super::*;
     use crate::config::{ConfigFile, Member};
     use crate::peers::handshake::Intent;
@@ -240,6 +242,7 @@ mod tests {
             address: "peer=127.0.0.1:9".to_owned(),
             boot: None,
             intent: Intent::Messages,
+            callee: Callee::Intended,
         }
     }
 
@@ -265,6 +268,14 @@ mod tests {
         peers.on_caller(&caller("n2"), LOCALHOST);
         let peer = &peers.links[&NodeId::from_name("n2")].peer;
         assert_eq!(peer.pause(outgoing::BACKOFF_MAX).await, outgoing::BACKOFF_MIN);
+    }
+
+    #[tokio::test]
+    async fn the_configured_address_applies_to_all_generations() {
+        let mut peers = peers();
+        peers.on_caller(&caller("n2~2"), LOCALHOST);
+        let peer = &peers.links[&NodeId::from_name("n2~2")].peer;
+        assert_eq!(peer.configured.as_ref().map(Endpoint::port), Some(3));
     }
 
     #[tokio::test]

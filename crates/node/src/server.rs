@@ -423,6 +423,9 @@ impl Server {
                 "it is turned away by {}, which listens to another process under the same name; stop one of the two",
                 self.peers.name(peer)
             ),
+            NotReadyReason::Starting if self.lists_only_itself && self.may_rejoin => {
+                format!("{why}, and listens for former peers before it founds a cluster (founding_wait_ms)")
+            }
             NotReadyReason::Starting => format!("{why}, and {}", self.awaited_peers()),
             other @ NotReadyReason::OldCopy { .. } => other.to_string(),
         }

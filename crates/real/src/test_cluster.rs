@@ -180,6 +180,7 @@ fn config(scenario: &ScenarioFile, network: &Network, number: u32) -> ConfigFile
         anti_entropy_interval_ms: ms(cluster.anti_entropy_interval),
         gossip_interval_ms: ms(cluster.gossip_interval),
         start_wait_ms: ms(cluster.gossip_interval),
+        founding_wait_ms: scenario.further.cluster.founding_wait.and_then(ms),
         swim_interval_ms: ms(cluster.swim_interval),
         handoff_interval_ms: ms(cluster.hint_interval),
         reap_after_ms: ms(cluster.reap_after),

@@ -106,7 +106,13 @@ impl Node {
         let members: Vec<_> = nodes.iter().map(|node| Member::new(node.name.clone(), node.peer)).collect();
         let n = u8::try_from(members.len()).unwrap_or(u8::MAX).min(3);
         let file = ConfigFile::new("dev".to_owned(), self.name.clone(), self.http, self.peer, members);
-        ConfigFile { n, pb: Some(self.pb), connections_max: 1_000, ..file }
+        ConfigFile {
+            n,
+            founding_wait_ms: (n == 1).then_some(0),
+            pb: Some(self.pb),
+            connections_max: 1_000,
+            ..file
+        }
     }
 
     fn updated_config(&self, nodes: &[Self]) -> Result<ConfigFile, String> {

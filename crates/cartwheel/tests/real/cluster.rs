@@ -104,6 +104,9 @@ impl Node {
              partitions = 16\nn = {n}\nhint_interval_ms = 200\nanti_entropy_interval_ms = 50\n\
              gossip_interval_ms = 100\nswim_interval_ms = 200\nhandoff_interval_ms = 100\nstart_wait_ms = 500\n"
         );
+        if n == 1 {
+            text += "founding_wait_ms = 0\n";
+        }
         for (name, peer) in members {
             text += &format!("[[member]]\nname = \"{name}\"\npeer = \"{peer}\"\n");
         }

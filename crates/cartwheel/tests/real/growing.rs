@@ -24,6 +24,12 @@ fn refusal(node: &Node, words: &[&str]) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
+fn wait_long_before_founding(node: &Node) {
+    let text = std::fs::read_to_string(node.config()).expect("configured");
+    let text = text.replace("founding_wait_ms = 0", "founding_wait_ms = 3600000");
+    std::fs::write(node.config(), text).expect("written");
+}
+
 fn wait_for_status(cluster: &Cluster, name: &str, status: &str) {
     wait_until(&format!("{name} is {status}"), || {
         member_status(&cluster_report(&cluster.nodes[0]), name) == status
@@ -144,4 +150,39 @@ fn a_founder_that_has_left_joins_again() {
     wait_for_status(&cluster, "n3~2", "joining");
     cluster.commit_changes(0, &[&["join", "n3"]]);
     assert_eq!(get(cluster.http(2), "/buckets/b/keys/1?r=3").expect("answered").body, "milk");
+}
+
+#[test]
+fn configurations_and_commands_keep_the_name_of_a_lone_founder_that_has_joined_again() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut nodes = Vec::from(["n2", "n1", "n3"].map(|name| Node::new(&dir, name)));
+    let founder = nodes[1].peer;
+    nodes.iter().for_each(|node| node.configure("test", &[("n1", founder)]));
+    nodes[..2].iter_mut().for_each(Node::start);
+    let mut cluster = Cluster { nodes, dir };
+    let path = "/buckets/b/keys/k";
+    assert_eq!(put(cluster.http(1), path, None, "milk").expect("answered").status, 204);
+    wait_until("n2 is known", || member_status(&cluster_report(&cluster.nodes[1]), "n2") == "joining");
+    cluster.nodes[1].cluster_command_output(&["replace", "n1", "n2"]);
+    cluster.nodes[1].cluster_command_output(&["commit", "--force"]);
+    wait_for_status(&cluster, "n1", "left");
+    cluster.wait_until_quiet();
+    cluster.nodes[1].terminate();
+    cluster.nodes[1].spawn();
+    wait_for_status(&cluster, "n1~2", "joining");
+    cluster.commit_changes(0, &[&["join", "n1"], &["raise-n", "2"]]);
+
+    cluster.nodes.iter_mut().for_each(Node::kill);
+    cluster.nodes[1].lose_disk();
+    wait_long_before_founding(&cluster.nodes[1]);
+    cluster.nodes[1].start();
+    assert!(refusal(&cluster.nodes[1], &["ready"]).contains("listens for former peers"));
+    cluster.nodes[0].start();
+    wait_until("n1 is back", || get(cluster.http(1), path).is_ok_and(|it| it.body == "milk"));
+
+    cluster.nodes[2].start();
+    wait_for_status(&cluster, "n3", "joining");
+    cluster.nodes[0].kill();
+    let verdict = cluster.nodes[1].cluster_command(&["ok-to-stop", "n1", "--allow-few-homes"]);
+    assert!(String::from_utf8_lossy(&verdict.stdout).contains("n2 does not answer"), "{verdict:?}");
 }

@@ -13,7 +13,6 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::peers::contact::Addresses;
-use crate::peers::generation::member_id;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterReport {
@@ -371,7 +370,7 @@ impl ChangeReport {
     }
 
     pub(crate) fn to_change(&self, cluster: &Cluster) -> Result<(NodeId, Change), AdminError> {
-        let node = member_id(cluster, &self.node);
+        let node = cluster.member_id(&self.node);
         let has_share = matches!(self.change, ChangeKind::Join | ChangeKind::Set);
         let is_replace = self.change == ChangeKind::Replace;
         let misplaced = [
@@ -406,7 +405,7 @@ impl ChangeReport {
                     AdminError::new("invalid", "replace: with, the name of the newcomer, is needed")
                 })?;
                 let departure = if self.dead { Departure::Dead } else { Departure::Alive };
-                Change::Replace { with: member_id(cluster, with), departure }
+                Change::Replace { with: cluster.member_id(with), departure }
             }
         };
         Ok((node, change))
@@ -420,13 +419,13 @@ impl ChangeReport {
     }
 
     /// Returns the node that would become a member.
-    fn new_node(&self) -> Option<NodeId> {
+    fn new_node(&self, cluster: &Cluster) -> Option<NodeId> {
         let name = match self.change {
             ChangeKind::Join => Some(self.node.as_str()),
             ChangeKind::Replace => self.with.as_deref(),
             ChangeKind::Leave | ChangeKind::Remove | ChangeKind::Set => None,
         };
-        name.map(NodeId::from_name)
+        name.map(|name| cluster.member_id(name))
     }
 
     /// Returns the name of `node` as the operator wrote it in this request.
@@ -454,7 +453,7 @@ pub(crate) fn refusal(cluster: &Cluster, error: &PlanError, requested: Option<&C
         PlanError::NotKept => "not_kept",
         PlanError::NotAMember => "not_a_member",
     };
-    let is_new = |node| requested.is_some_and(|requested| requested.new_node() == Some(node));
+    let is_new = |node| requested.is_some_and(|requested| requested.new_node(cluster) == Some(node));
     let message = match error {
         PlanError::UnknownNode(node) => {
             let name = requested.and_then(|requested| requested.name_of(*node));
@@ -519,20 +518,10 @@ impl PlanReport {
             moves: moves.moves.iter().map(|it| move_report(it.partition, it.from, it.to)).collect(),
             balance,
             copies: fetches.values().sum(),
-            abandoned: abandoned_partitions(cluster, plan),
+            abandoned: cluster.abandoned_partitions(plan),
             n: plan.raised_n().map(|[_, after]| after),
         }
     }
-}
-
-/// Counts the partitions of which `plan` declares every home dead. New homes that still fetch their data are no homes yet.
-pub(crate) fn abandoned_partitions(cluster: &Cluster, plan: &Plan) -> usize {
-    let is_dead = |node: &NodeId| plan.changes.get(node).is_some_and(Change::is_forced);
-    let homes = |partition| cluster.ring.read_homes(Partition(partition), cluster.homes_per_get());
-    let is_abandoned = |homes: &&[NodeId]| {
-        homes.iter().any(is_dead) && homes.iter().all(|node| is_dead(node) || cluster.is_gone(*node))
-    };
-    (0..cluster.ring.partitions()).map(homes).filter(is_abandoned).count()
 }
 
 /// Returns a hash of the plan. It is the same on every node.

@@ -139,6 +139,7 @@ impl ConfigFile {
             ("gossip_interval_ms", self.gossip_interval_ms, TIME_MS),
             ("swim_interval_ms", self.swim_interval_ms, 10..=TIME_LIMIT_MS),
             ("start_wait_ms", self.start_wait_ms, 0..=TIME_LIMIT_MS),
+            ("founding_wait_ms", self.founding_wait_ms, 0..=TIME_LIMIT_MS),
             ("handoff_interval_ms", self.handoff_interval_ms, TIME_MS),
             ("handoff_batch_max", count(self.handoff_batch_max), 1..=1 << 16),
             ("hint_bytes_max", self.hint_bytes_max, 1..=u64::MAX >> 1),

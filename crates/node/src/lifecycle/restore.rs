@@ -5,11 +5,11 @@ use std::path::Path;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
+use cartwheel_core::membership::base_name;
 use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
 
 use crate::config::Settings;
 use crate::lifecycle::start::open_store;
-use crate::peers::generation::base_name;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoreTarget<'a> {

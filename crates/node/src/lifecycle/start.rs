@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cartwheel_core::membership::{BootId, Cluster, MemberStatus};
+use cartwheel_core::membership::{BootId, Cluster, MemberStatus, base_name};
 use cartwheel_core::storage::StorageCompletion;
 use cartwheel_core::{Boot, Node, Outbox};
 use cartwheel_riak::index;
@@ -23,7 +23,7 @@ use crate::admin::report::NodeInfo;
 use crate::clients::api::{BodyLimits, ClientApi};
 use crate::clients::current_defaults::CurrentDefaults;
 use crate::clients::port::{ClientPort, Protocol};
-use crate::config::Settings;
+use crate::config::{Member, Settings};
 use crate::connection_limiter::ConnectionLimiter;
 use crate::lifecycle::degraded;
 use crate::lifecycle::stop::StopSignal;
@@ -32,7 +32,6 @@ use crate::metrics::counters::CounterHistory;
 use crate::metrics::rejections::Rejections;
 use crate::metrics::slow_requests::SlowRequests;
 use crate::peers::Peers;
-use crate::peers::generation::base_name;
 use crate::peers::handshake::Credentials;
 use crate::peers::inquiry::SURVEYS_MAX;
 use crate::peers::listener::{self, Inbox};
@@ -100,8 +99,8 @@ pub enum RunError {
     )]
     Outdated { seen: u64, number: u64 },
     /// The node has no data, and its name has left the cluster. It can join again under the name of this generation.
-    #[error("its name has left the cluster; it can join again as {0}")]
-    Gone(String),
+    #[error("its name has left the cluster; it can join again as {name}")]
+    Gone { name: String, members: Vec<Member> },
     /// The node has a bug, or a contract was broken. If the node had continued, it could have acknowledged writes that
     /// are not durable.
     #[error("the node broke down: {0}")]

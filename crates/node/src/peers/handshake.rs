@@ -9,7 +9,7 @@ use std::io;
 
 use bytes::BytesMut;
 use cartwheel_core::id::{ClusterId, NodeId, StoreId};
-use cartwheel_core::membership::{BootConflict, BootId};
+use cartwheel_core::membership::{BootConflict, BootId, Callee};
 use cartwheel_wire::limits::NAME_BYTES_MAX;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
@@ -80,6 +80,7 @@ pub(crate) struct Caller {
     /// Older releases do not report their boot.
     pub boot: Option<BootId>,
     pub intent: Intent,
+    pub callee: Callee,
 }
 
 /// The called node sends either the agreed version or a refusal.
@@ -218,8 +219,8 @@ impl Credentials {
         writer: &mut (impl AsyncWrite + Unpin),
     ) -> Result<Caller, HandshakeError> {
         let hello: Hello = receive(reader).await?;
-        let version = match self.admit(&hello, proof) {
-            Ok(version) => version,
+        let (version, callee) = match self.admit(&hello, proof) {
+            Ok(admitted) => admitted,
             Err(text) => {
                 send(writer, &Answer { refusal: text.clone(), ..Answer::default() }).await?;
                 return Err(HandshakeError::Refused(text));
@@ -243,19 +244,20 @@ impl Credentials {
         )
         .await?;
         let intent = if hello.is_inquiry { Intent::Inquiry } else { Intent::Messages };
-        Ok(Caller { name: hello.node, address: hello.address, boot, intent })
+        Ok(Caller { name: hello.node, address: hello.address, boot, intent, callee })
     }
 
-    /// Returns the protocol version for this caller, or the reason to refuse it. The reason appears in the logs of both
-    /// sides.
-    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<u32, String> {
+    /// Returns the protocol version for this caller and whom it has reached, or the reason to refuse it. The reason
+    /// appears in the logs of both sides.
+    fn admit(&self, hello: &Hello, proof: &Proof) -> Result<(u32, Callee), String> {
         let Self { cluster, node, shape, .. } = self;
         if hello.cluster != *cluster {
             return Err(format!("cluster {:?} called cluster {cluster:?}", hello.cluster));
         }
-        if hello.callee != *node {
+        let is_asked = |callee: &Callee| *callee == Callee::Intended || !hello.is_inquiry;
+        let Some(callee) = Callee::of(&hello.callee, node).filter(is_asked) else {
             return Err(format!("node {:?} was called here, but this is {node:?}", hello.callee));
-        }
+        };
         if hello.node == *node || hello.node.is_empty() || hello.node.len() > NAME_BYTES_MAX {
             return Err(format!("a node that calls itself {:?} called {node:?}", hello.node));
         }
@@ -274,7 +276,7 @@ impl Credentials {
             let (min, max) = (hello.version_min, hello.version_max);
             return Err(format!("peer protocol {min}..={max} is not within {VERSIONS:?}"));
         }
-        Ok(version)
+        Ok((version, callee))
     }
 
     /// Refuses a node of another cluster with the same name.
@@ -370,6 +372,7 @@ mod tests {
                 address: "peer=n1".to_owned(),
                 boot,
                 intent: Intent::Messages,
+                callee: Callee::Intended,
             };
             assert_eq!(result, (Ok(()), Ok(caller)));
         }

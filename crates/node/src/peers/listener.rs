@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::membership::Callee;
 use cartwheel_core::message::Message;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
@@ -100,8 +101,9 @@ async fn serve_peer(
     tracing::info!(peer, from = %address, "peer connected");
     reader.payload_max = cartwheel_wire::limits::MESSAGE_BYTES_MAX;
     let connected = caller.boot.map(|boot| inbox.credentials.callers.open_connection(from, boot));
+    let callee = caller.callee;
     let reason = match inbox.peer_inputs.send(PeerInput::Caller { caller, ip: address.ip() }).await {
-        Ok(()) => read_messages(&mut reader, (from, connected.as_ref()), inbox, unknown_permit).await,
+        Ok(()) => read_messages(&mut reader, (from, connected.as_ref()), callee, inbox, unknown_permit).await,
         Err(_) => STOPPING.to_owned(),
     };
     tracing::info!(peer, from = %address, reason, "peer disconnected");
@@ -136,6 +138,7 @@ const STOPPING: &str = "this node is stopping";
 async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
     (from, connected): (NodeId, Option<&CallerConnection>),
+    callee: Callee,
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,
 ) -> String {
@@ -146,6 +149,7 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
             Err(error) => return error.to_string(),
         };
         match cartwheel_wire::decode_message(payload.clone()) {
+            Ok(message) if !callee.takes(&message) => {}
             Ok(message) => {
                 // The messages of one read have arrived at the same time.
                 if let Some(connected) = connected.filter(|_| reader.take_has_received()) {

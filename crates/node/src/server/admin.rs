@@ -6,7 +6,6 @@ use super::Server;
 use crate::admin::cluster::{
     AdminAnswer, AdminError, CancelRequest, ChangeReport, CommitRequest, fingerprint, refusal,
 };
-use crate::peers::generation::member_id;
 use crate::security::{self, SecurityRequest};
 
 /// A commit waits for the disk, but an operator rarely has more than one running.
@@ -77,7 +76,7 @@ impl Server {
                 (AdminOp::Commit { shown: Some(plan) }, None)
             }
             OperatorOp::Cancel(CancelRequest { dead }) => {
-                let ids: Vec<_> = dead.iter().map(|name| member_id(cluster, name)).collect();
+                let ids: Vec<_> = dead.iter().map(|name| cluster.member_id(name)).collect();
                 if let Some((name, _)) =
                     dead.iter().zip(&ids).find(|(_, node)| !cluster.members.contains_key(node))
                 {

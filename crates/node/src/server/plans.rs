@@ -1,21 +1,28 @@
-//! Checks a change against what only the driver knows: which nodes run, and which release they have.
+//! Refuses the changes that the core finds risky, and those that the release of a member cannot make.
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::{Change, Cluster, MemberStatus, Plan};
+use cartwheel_core::membership::{Cluster, NotReadyReason, Plan, PlanRisks};
 
 use super::Server;
-use crate::admin::cluster::{AdminError, Names, abandoned_partitions};
+use crate::admin::cluster::{AdminError, Names};
+use crate::config::Member;
 use crate::lifecycle::start::RunError;
-use crate::peers::contact::can_raise_n;
-use crate::peers::generation::next_name;
+use crate::peers::contact::{Addresses, can_raise_n};
 
 impl Server {
     /// Compares the members with what this node's configuration says.
     pub(super) fn check_members(&mut self) {
         let status = self.node.status();
         let cluster = status.cluster();
-        if self.may_rejoin && cluster.is_gone(status.node()) {
-            self.stop_reason = Some(RunError::Gone(next_name(cluster, &self.about.node)));
+        // A node that yields may still have writes to hand over. The core says when its data can be put aside.
+        let is_yielding =
+            matches!(status.held_back(self.now.monotonic), Some(NotReadyReason::OldCopy { .. }));
+        if self.may_rejoin && cluster.is_gone(status.node()) && !is_yielding {
+            let contacts = cluster.active().map(|node| &cluster.members[&node].contact.value);
+            let members = contacts
+                .filter_map(|it| Some(Member::new(it.name.clone(), Addresses::parse(&it.address)?.peer)));
+            let name = cluster.next_name(&self.about.node);
+            self.stop_reason = Some(RunError::Gone { name, members: members.collect() });
         }
         if self.lists_only_itself && cluster.active().count() > 1 {
             self.lists_only_itself = false;
@@ -25,30 +32,22 @@ impl Server {
         }
     }
 
-    /// Every step of a change waits for every member. A removal may go on without them, because other removals may have to follow.
     pub(super) fn check_commit(&self, plan: &Plan, is_forced: bool) -> Result<(), AdminError> {
         let status = self.node.status();
         let cluster = status.cluster();
-        let newcomers = plan.changes.iter().filter_map(|(node, change)| match change {
-            Change::Join(_) => Some(*node),
-            Change::Replace { with, .. } => Some(*with),
-            _ => None,
-        });
-        let is_dead = |node: &NodeId| plan.changes.get(node).is_some_and(Change::is_forced);
-        let needed: Vec<NodeId> = cluster.active().chain(newcomers).filter(|node| !is_dead(node)).collect();
         if plan.ring.n_of_sets()[1] > cluster.n {
-            check_releases(cluster, &needed)?;
+            check_releases(cluster, &cluster.participants(plan))?;
         }
-        let abandoned = abandoned_partitions(cluster, plan);
-        if abandoned > 0 && cluster.homes_per_get() < cluster.homes_per_key() && !is_forced {
+        let PlanRisks { last_copies, awaited, .. } = cluster.risks_of_commit(plan, &self.unreachable());
+        if last_copies > 0 && !is_forced {
             let message = format!(
-                "n is still being raised, so the plan may remove the only copies of {abandoned} partitions; start their homes \
+                "n is still being raised, so the plan may remove the only copies of {last_copies} partitions; start their homes \
                  again and `clear` the plan, or give that data up with --force"
             );
             return Err(AdminError::new("last_copy", message));
         }
-        let stopped = self.stopped(&needed);
-        if stopped.is_empty() || is_forced || plan.changes.values().any(Change::is_forced) {
+        let stopped = Names(cluster).all(&awaited).join(", ");
+        if stopped.is_empty() || is_forced {
             return Ok(());
         }
         let message = format!(
@@ -58,11 +57,9 @@ impl Server {
         Err(AdminError::new("stopped", message))
     }
 
-    /// A newcomer may hold copies of acknowledged writes, so only an operator can declare it dead.
     pub(super) fn check_cancel(&self, dead: &[NodeId]) -> Result<(), AdminError> {
-        let mut newcomers = self.node.status().cluster().newcomers();
-        newcomers.retain(|node| !dead.contains(node));
-        match self.stopped(&newcomers) {
+        let cluster = self.node.status().cluster();
+        match Names(cluster).all(&cluster.risks_of_cancel(dead, &self.unreachable()).awaited).join(", ") {
             stopped if stopped.is_empty() => Ok(()),
             stopped => Err(AdminError::new(
                 "stopped",
@@ -73,15 +70,8 @@ impl Server {
         }
     }
 
-    /// Returns the names of those `nodes` that do not answer.
-    fn stopped(&self, nodes: &[NodeId]) -> String {
-        let status = self.node.status();
-        let (cluster, silent) = (status.cluster(), [status.down(), status.suspected()]);
-        let is_silent = |node: &NodeId| {
-            cluster.status(*node) != Some(MemberStatus::Joining) && silent.iter().any(|it| it.contains(node))
-        };
-        let stopped = nodes.iter().copied().filter(|node| is_silent(node) || self.peers.has_failed(*node));
-        Names(cluster).all(&Vec::from_iter(stopped)).join(", ")
+    fn unreachable(&self) -> Vec<NodeId> {
+        self.node.status().unreachable(|node| self.peers.has_failed(node))
     }
 }
 

@@ -40,7 +40,7 @@ impl Proof {
             Self::NoTls => true,
             Self::NoCertificate => false,
             Self::Certificate { names, .. } => {
-                names.iter().any(|its| its == crate::peers::generation::base_name(name))
+                names.iter().any(|its| its == cartwheel_core::membership::base_name(name))
             }
         }
     }

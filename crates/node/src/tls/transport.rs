@@ -74,7 +74,7 @@ impl Transport {
         let client = tls.files.present().client.clone();
         let client = client.ok_or("the certificates for clients cannot be used for connections to peers")?;
         let server =
-            ServerName::try_from(crate::peers::generation::base_name(name).to_owned()).map_err(|_| {
+            ServerName::try_from(cartwheel_core::membership::base_name(name).to_owned()).map_err(|_| {
                 format!("a certificate cannot name {name:?}: with TLS, the name of a node must be a DNS name")
             })?;
         let stream = TlsConnector::from(client).connect(server, stream).await;

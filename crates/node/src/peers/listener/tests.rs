@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
+use cartwheel_core::message::LivenessMessage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -57,6 +58,20 @@ async fn an_unknown_node_learns_nothing_by_an_inquiry() {
     let result = inquiry::ask(&n2, &credentials("n1"), &inquiry::Question::summary()).await;
     assert_eq!(result.map(drop), Err("it does not know the node that asks".to_owned()));
     assert!(inputs.try_recv().is_err(), "the inquiry has reached the core");
+}
+
+#[tokio::test]
+async fn a_call_for_another_generation_passes_only_what_that_may_take() {
+    let (address, mut inputs, _) = start_listener().await;
+    let peer = Arc::new(crate::peers::outgoing::Peer::new("n2~2".to_owned(), address.into(), 10));
+    let result = inquiry::ask(&peer, &credentials("n1"), &inquiry::Question::summary()).await;
+    assert!(result.is_err_and(|why| why.contains("was called here")));
+    peer.send(Message::Liveness(LivenessMessage::Pong));
+    peer.send(Message::Liveness(LivenessMessage::Ping));
+    tokio::spawn(crate::peers::outgoing::run(peer, Arc::new(credentials("n1")), mpsc::channel(1).0));
+    assert!(matches!(timeout(TIMEOUT, inputs.recv()).await, Ok(Some(PeerInput::Caller { .. }))));
+    let Some(PeerInput::Message { message, .. }) = inputs.recv().await else { panic!("no message") };
+    assert_eq!(message, Message::Liveness(LivenessMessage::Ping));
 }
 
 #[tokio::test]
