@@ -39,6 +39,11 @@ pub struct FurtherClusterKeys {
     pub storage_wait_max: Option<Span>,
     /// Tombstones stay this long after all nodes have agreed on them. The default is 0.
     pub tombstone_retention: Option<Span>,
+    /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
+    /// not wait, and an operator lists the other members in its configuration.
+    pub founding_wait: Option<Span>,
+    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached.
+    pub careful_operators: Option<bool>,
 }
 
 impl FurtherKeys {
@@ -47,6 +52,8 @@ impl FurtherKeys {
         ("cluster", "fallbacks_fill_reads"),
         ("cluster", "storage_wait_max"),
         ("cluster", "tombstone_retention"),
+        ("cluster", "founding_wait"),
+        ("cluster", "careful_operators"),
     ];
 }
 

@@ -97,6 +97,8 @@ pub struct Config {
     pub compares_clocks: bool,
     #[prost(uint64, optional, tag = "50")]
     pub tombstone_retention: ::core::option::Option<u64>,
+    #[prost(uint64, tag = "51")]
+    pub founding_wait: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeShare {
