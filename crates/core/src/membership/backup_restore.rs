@@ -28,7 +28,7 @@ impl Cluster {
             (*of, member)
         };
         let mut restored = Self { members: self.members.iter().map(forget).collect(), ..self.clone() };
-        restored.forget_saved_fences();
+        restored.record_restore();
         restored
     }
 

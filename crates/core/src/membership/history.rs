@@ -14,10 +14,12 @@ use super::metadata::MetadataValue;
 use super::register::Register;
 use crate::bucket::Props;
 use crate::id::NodeId;
+use crate::ring::RingEpoch;
 
 const REAPING_ENTRY: &[u8] = b"cluster-reaping";
 const STAMPING_ENTRY: &[u8] = b"cluster-stamping";
 const RESTORED_REAPING_ENTRY: &[u8] = b"cluster-restored-reaping";
+const RESTORED_EPOCH_ENTRY: &[u8] = b"cluster-restored-epoch";
 const KEPT_COPIES_ENTRY: &[u8] = b"cluster-kept-copies";
 const LONE_BOOTS_ENTRY: &[u8] = b"cluster-lone-boots";
 /// As the writer of that entry, this stands for [`LoneBoots::are_shared`].
@@ -51,8 +53,16 @@ impl Cluster {
         self.reaping_fence().max(self.fact(RESTORED_REAPING_ENTRY)) >= fence.max(1)
     }
 
+    /// Returns the highest epoch of a ring that was restored from a backup, unless that was the first one.
+    pub(super) fn restored_epoch(&self) -> u64 {
+        self.fact(RESTORED_EPOCH_ENTRY)
+    }
+
     /// Afterwards, no backup counts as an old copy because of its fence.
-    pub(super) fn forget_saved_fences(&mut self) {
+    pub(super) fn record_restore(&mut self) {
+        if self.ring.epoch() > RingEpoch::FIRST {
+            self.record(RESTORED_EPOCH_ENTRY, self.ring.epoch().0);
+        }
         if let Some(reaping) = self.metadata.remove(REAPING_ENTRY) {
             self.record(RESTORED_REAPING_ENTRY, reaping.count);
         }
@@ -141,6 +151,7 @@ pub(super) fn is_history(name: &[u8]) -> bool {
         REAPING_ENTRY,
         STAMPING_ENTRY,
         RESTORED_REAPING_ENTRY,
+        RESTORED_EPOCH_ENTRY,
         KEPT_COPIES_ENTRY,
         LONE_BOOTS_ENTRY,
         WANTED_N_ENTRY,

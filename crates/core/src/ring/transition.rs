@@ -229,13 +229,6 @@ impl Ring {
         self.then(self.epoch().next().next(), next, Some((Phase::Switching, Arc::clone(&self.0.now))))
     }
 
-    /// Checks whether this ring has taken a step for which a member with the ring `older` had to do its part. A commit needs
-    /// nothing of the members, and neither does its [reversal](Self::reversed).
-    pub(crate) fn has_left_behind(&self, older: &Self) -> bool {
-        let is_reversed = matches!(&self.0.next, Some((Phase::Switching, next)) if fingerprint(next, None) == fingerprint(&older.0.now, None));
-        self.epoch().0 > older.epoch().0.saturating_add(if is_reversed { 3 } else { 1 })
-    }
-
     pub fn placement(&self, token: Token, n: u8) -> Placement {
         self.partition_placement(self.partition(token), n)
     }

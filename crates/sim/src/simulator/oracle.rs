@@ -121,6 +121,8 @@ pub(crate) struct Oracle {
     recovery: RecoveryOracle,
     /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
+    /// These nodes were started again without a saved state of the cluster, so they cannot know what they lack.
+    pub stateless: BTreeSet<NodeId>,
     pub rest: RestOracle,
     /// The keys of which a fault has just destroyed copies. `None` stands for all keys.
     new_losses: Vec<Option<Key>>,
@@ -405,7 +407,10 @@ impl Oracle {
     fn on_partition_recovered(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, partition: Partition) {
         self.recovery.on_partition_recovered(node, partition);
         let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
-        if own.is_some_and(|own| own.lost.value) && !self.known.losses.has_lost(node) {
+        if own.is_some_and(|own| own.lost.value)
+            && !self.known.losses.has_lost(node)
+            && !self.stateless.contains(&node)
+        {
             self.findings.add(Promise::RingConverge, || {
                 let (at, number) = (seconds(snapshot.at_ns), partition.0);
                 format!(

@@ -9,7 +9,7 @@ use crate::cx::{Cx, Env};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
 use crate::membership::startup::{RemainingData, StartupState, has_remaining_data};
-use crate::membership::{BootConflict, Cluster, LoneBoots};
+use crate::membership::{BootConflict, Cluster, LastBoot, LoneBoots};
 use crate::replica::RescueOrder;
 use crate::ring::RingVersion;
 use crate::time::Instant;
@@ -61,7 +61,7 @@ impl Gossip {
         let (Some(saved), Some(own)) = (&cx.env.boot.cluster, theirs.members.get(&cx.me())) else {
             return false;
         };
-        let was_asked = saved.is_active(cx.me()) && saved.ring.phase().is_none();
+        let was_asked = own.status.is_active() && saved.is_active(cx.me()) && saved.ring.phase().is_none();
         let has_missed = |fence| was_asked && fence > self.agreed_fence.max(saved.fence);
         let is_noticed = !cx.has(Flaw::ReapingForgottenByRestart) && !cx.has(Flaw::CopyTakenForLatest);
         let has_forgotten = match self.startup.remaining_data {
@@ -69,7 +69,7 @@ impl Gossip {
             RemainingData::Stale => has_missed(theirs.reaping_fence()),
             _ => has_missed(theirs.fence_saved_by_all()) || own.progress.seen > self.saved.ring,
         };
-        is_noticed && own.status.is_active() && has_forgotten
+        is_noticed && !cx.env.cluster.is_gone(cx.me()) && has_forgotten
     }
 
     /// Checks whether `theirs` shows that this node has to fetch all its partitions, although it keeps its data. It has
@@ -77,7 +77,14 @@ impl Gossip {
     pub(super) fn lacks_data(cx: &Cx, theirs: &Cluster) -> bool {
         let Some(_) = cx.env.boot.cluster else { return Self::has_lost_disk(cx, theirs) };
         let (me, own) = (cx.me(), &cx.env.cluster);
-        let has_missed_steps = own.is_active(me) && theirs.ring.has_left_behind(&own.ring);
+        // Only a restore counts, because a cancel or a series of changes skips epochs too. Earlier releases leave no other trace of
+        // a restore than the forgotten boots.
+        let is_forgotten = theirs
+            .members
+            .get(&me)
+            .is_some_and(|it| it.boots.get(&cx.env.boot.store) == Some(&LastBoot::default()));
+        let restored = if is_forgotten { theirs.ring.epoch().0 } else { theirs.restored_epoch() };
+        let has_missed_steps = own.is_active(me) && restored > own.ring.epoch().0.saturating_add(1);
         theirs.is_active(me) && (has_missed_steps || Self::last_boot_of_unknown_store(cx, theirs).is_some())
     }
 

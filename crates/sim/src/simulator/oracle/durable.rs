@@ -45,6 +45,7 @@ impl Claim<'_> {
     /// holds it.
     pub fn holds(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses) -> bool {
         let Self { node, key, state, since_ns } = *self;
+        let state = &losses.without_spent(snapshot.truth, key, state);
         let is_held_by = |node| covers(snapshot.truth, snapshot.disk(node).durable(key), state);
         is_held_by(node)
             || losses.is_lost_since(since_ns, node, key)

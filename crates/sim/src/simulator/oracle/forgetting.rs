@@ -19,6 +19,7 @@ impl Oracle {
             self.regular_reads.forget_before(key, floor);
             self.overlap.forget_before(key, floor);
             self.handoff.forget_before(key, floor);
+            self.known.losses.spent.get_mut(key).into_iter().for_each(|spent| spent.forget_before(floor));
             self.contexts.forget_before(key, floor);
             self.known.reaped_tombstones.forget_before(key, floor);
         }

@@ -31,8 +31,6 @@ const ACKNOWLEDGED_WITHIN_NS: u64 = 5_000_000_000;
 pub struct HandoffOracle {
     /// The acknowledged writes of each key. One of them is named, to look up the others in the ground truth.
     acked: BTreeMap<Key, (WriteId, WriteSet)>,
-    /// The expired or stamped tombstones that writes have replaced unread, and all that they knew.
-    spent: BTreeMap<Key, WriteSet>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -53,12 +51,7 @@ impl HandoffOracle {
         }
     }
 
-    pub fn on_replaced_unread(&mut self, key: &Key, spent: &WriteSet) {
-        self.spent.entry(key.clone()).or_default().join(spent);
-    }
-
     pub fn forget_before(&mut self, key: &Key, floor: usize) {
-        self.spent.get_mut(key).into_iter().for_each(|spent| spent.forget_before(floor));
         self.acked.get_mut(key).into_iter().for_each(|(_, writes)| writes.forget_before(floor));
     }
 
@@ -81,7 +74,7 @@ impl HandoffOracle {
                 removal.describe(snapshot, &format!("the home {home} does not hold it durably"))
             });
         }
-        self.check_last_copy(snapshot, removal, findings);
+        self.check_last_copy(snapshot, losses, removal, findings);
     }
 
     /// If `is_gone` is set, the node drops the record too.
@@ -101,7 +94,7 @@ impl HandoffOracle {
             });
         }
         if is_gone {
-            self.check_last_copy(snapshot, removal, findings);
+            self.check_last_copy(snapshot, losses, removal, findings);
         }
     }
 
@@ -130,7 +123,13 @@ impl HandoffOracle {
         }
     }
 
-    fn check_last_copy(&self, snapshot: &ClusterSnapshot<'_>, removal: Removal<'_>, findings: &mut Findings) {
+    fn check_last_copy(
+        &self,
+        snapshot: &ClusterSnapshot<'_>,
+        losses: &Losses,
+        removal: Removal<'_>,
+        findings: &mut Findings,
+    ) {
         let Some((_, acked)) = self.acked.get(removal.key) else { return };
         let mut kept = WriteSet::default();
         for process in snapshot.processes.iter().filter(|process| process.exists) {
@@ -139,7 +138,7 @@ impl HandoffOracle {
                 kept.join(&snapshot.truth.known_in(process.disk.durable(removal.key)));
             }
         }
-        self.spent.get(removal.key).into_iter().for_each(|spent| kept.join(spent));
+        losses.spent.get(removal.key).into_iter().for_each(|spent| kept.join(spent));
         if let Some(write) = find_last_copy(snapshot.truth, removal.state, acked, &kept) {
             findings.add_missing(Promise::HandoffSafe, removal.key, Missing::Write(write), || {
                 removal.describe(snapshot, &format!("it was the last durable copy of {write}"))

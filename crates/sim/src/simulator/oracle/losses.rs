@@ -4,8 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
+use cartwheel_core::version::{Siblings, Version};
 
 use crate::simulator::lookup::Lookup;
+use crate::simulator::workload::{Truth, WriteSet};
 
 /// The time of the latest loss of each copy.
 #[derive(Debug, Default)]
@@ -17,6 +19,8 @@ pub struct Losses {
     damaged: BTreeSet<NodeId>,
     /// The time at which each node was destroyed for good.
     destroyed: BTreeMap<NodeId, u64>,
+    /// The expired or stamped tombstones that writes have replaced unread, and all that they knew.
+    pub spent: Lookup<Key, WriteSet>,
 }
 
 impl Losses {
@@ -53,6 +57,14 @@ impl Losses {
     /// `node` dropped its copy of `key` after a handoff, a hint delivery or the reaping of a tombstone.
     pub fn on_copy_dropped(&mut self, at_ns: u64, node: NodeId, key: &Key) {
         self.drops.insert((node, key.clone()), at_ns);
+    }
+
+    /// Returns the versions of `state` that a node has to hold, or something whose client had read them.
+    pub fn without_spent(&self, truth: &Truth, key: &Key, state: &Siblings) -> Siblings {
+        let Some(spent) = self.spent.get(key) else { return state.clone() };
+        let is_needed =
+            |version: &&Version| truth.of_version(version).is_none_or(|write| !truth.is_among(write, spent));
+        Siblings::from_versions(state.versions().iter().filter(is_needed).cloned().collect())
     }
 
     pub fn disk_lost_ns(&self, node: NodeId) -> Option<u64> {

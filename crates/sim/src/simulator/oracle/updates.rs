@@ -12,7 +12,7 @@ use super::{ClusterSnapshot, Oracle, may_return};
 use super::{Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::simulator::judging::facts::KeyFact;
-use crate::simulator::workload::Truth;
+use crate::simulator::workload::{Truth, WriteSet};
 
 impl Oracle {
     /// The simulator calls this after a disk has applied an update.
@@ -95,7 +95,7 @@ impl Oracle {
     fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
         if let Some(spent) = self.contexts.on_replaced(truth, key, before, after) {
             self.known.reaped_tombstones.on_replaced_unread(key, &spent);
-            self.handoff.on_replaced_unread(key, &spent);
+            self.known.losses.spent.get_or_insert_with(key.clone(), WriteSet::default).join(&spent);
         }
     }
 

@@ -58,6 +58,7 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);
     resurrections::draw_retention(&mut streams.of_swarm_subject(5), &mut scenario);
+    plans::draw_careful_operators(&mut streams.of_swarm_subject(6), &mut scenario);
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
     scenario

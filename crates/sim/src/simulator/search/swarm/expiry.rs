@@ -57,7 +57,9 @@ pub(super) fn draw_leases(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.expiry = Some(ExpirySpec { bucket_ttl: 1, write_ttls: Vec::new() });
     scenario.cluster.siblings_bytes_max = Some(1 << 20);
     scenario.duration = scenario.duration.max(Span::from_ms(14_000));
-    keep_harmless_faults(scenario);
+    if scenario.nemesis.is_some() {
+        keep_harmless_faults(scenario);
+    }
 }
 
 /// The clock is wrong from the beginning or from some moment on, and may be put right later.

@@ -4,7 +4,7 @@ use cartwheel_core::Quorum;
 
 use super::shapes::{hurry, keep_harmless_faults, resize};
 use super::{pick, tenths};
-use crate::scenario::{Fault, KindSpec, QuorumSpec, Scenario, Span};
+use crate::scenario::{Fault, KindSpec, QuorumSpec, RequestMix, Scenario, Span};
 use crate::simulator::streams::Stream;
 
 /// A node comes back on an old copy while it is cut off, and only then takes writes with W = 1. It may restart before it
@@ -67,7 +67,14 @@ pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
         let (cluster, one) = (&mut scenario.cluster, QuorumSpec(Quorum::Count(1)));
         (cluster.n, cluster.r, cluster.w) = (1, one, one);
         (scenario.nemesis, scenario.expect.lost_writes_max) = (None, Some(u32::MAX.into()));
-        // A lost write must not bring back what it had replaced.
+    }
+}
+
+/// A write that is lost with the only home of its key must not bring back what it had replaced.
+pub(super) fn keep_lost_writes_blind(scenario: &mut Scenario) {
+    let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
+    if scenario.cluster.n == 1 && scenario.cluster.nodes > 1 && scenario.fault.iter().any(is_of_one) {
+        scenario.workload.requests = RequestMix::default();
         scenario.workload.kind = KindSpec::Cart { remove: tenths(0), blind: tenths(10) };
         (scenario.workload.keys, scenario.workload.delete) = (150, tenths(0));
     }

@@ -5,7 +5,7 @@ use cartwheel_core::Quorum;
 use super::cluster::settle;
 use super::pick;
 use super::shapes::{has_rollback, hurry, resize};
-use crate::scenario::{Fault, QuorumSpec, Scenario, Span};
+use crate::scenario::{Fault, QuorumSpec, Scenario, ScenarioFile, Span};
 use crate::simulator::streams::Stream;
 
 pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
@@ -43,4 +43,8 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     if drawn.check().is_ok() {
         *scenario = drawn;
     }
+}
+
+pub(super) fn draw_careful_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
 }

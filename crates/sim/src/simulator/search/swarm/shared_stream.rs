@@ -2,7 +2,8 @@
 //! number more, fewer or earlier gives every seed another scenario. Tests and `ci/digests.txt` name scenarios by seed.
 
 use super::{
-    buckets, cluster, faults, listings, machines, network, places, plans, resurrections, shapes, workload,
+    buckets, cluster, faults, listings, machines, network, old_copies, places, plans, resurrections, shapes,
+    workload,
 };
 use crate::scenario::{ExpectSpec, Scenario, Span, TypeSpec};
 use crate::simulator::streams::Stream;
@@ -77,6 +78,7 @@ fn draw_options(stream: &mut Stream, scenario: &mut Scenario, data_type: Option<
     shapes::draw(stream, scenario);
     cluster::draw_size_limits(stream, scenario);
     workload::draw_unusual_requests(stream, scenario);
+    old_copies::keep_lost_writes_blind(scenario);
     places::draw(stream, scenario);
     workload::draw_checkpoints(stream, scenario);
     plans::draw(stream, scenario);
