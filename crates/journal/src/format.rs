@@ -1,5 +1,7 @@
 use alloc::vec::Vec;
 
+use crate::read::DamageReport;
+
 /// Each frame begins at a multiple of this size.
 pub const PAGE_BYTES: usize = 4096;
 /// The offset of the first frame of a segment, behind the two segment headers.
@@ -8,6 +10,9 @@ pub const FRAMES_BEGIN: usize = 2 * PAGE_BYTES;
 const MAGIC: &[u8; 8] = b"CWJRNL\x01\0";
 const SEGMENT_HEADER_BYTES: usize = 36;
 const FRAME_HEADER_BYTES: usize = 20;
+/// So many known losses fit into the page of a header. Further ones are reported at each start, until their segments are retired.
+const KNOWN_RANGES_MAX: usize = 200;
+const KNOWN_SEGMENTS_MAX: usize = 100;
 
 /// On the disk, a segment header has this layout:
 ///
@@ -17,9 +22,19 @@ const FRAME_HEADER_BYTES: usize = 20;
 /// | 8 | `first` |
 /// | 8 | `synced` |
 /// | 4 | `salt` |
-/// | 4 | 1 if `losses_known`, else 0 |
+/// | 4 | 1 if there are `known_losses`, else 0 |
 /// | 4 | crc32c of all fields above |
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+///
+/// The known losses follow, if there are any:
+///
+/// | bytes | content |
+/// |---|---|
+/// | 4 | crc32c of the fields below |
+/// | 1 | the number of damaged ranges |
+/// | 1 | the number of lost segments |
+/// | 16 each | the first and the last batch of each range |
+/// | 8 each | the segments |
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SegmentHeader {
     /// The sequence number of the first batch in the segment.
     pub first: u64,
@@ -27,8 +42,8 @@ pub struct SegmentHeader {
     pub synced: u64,
     /// The start value for the checksums of all frames in the segment.
     pub salt: u32,
-    /// This is true if the store has handled all losses in earlier segments.
-    pub losses_known: bool,
+    /// The losses in earlier segments that the store has handled.
+    pub known_losses: Option<DamageReport>,
 }
 
 impl SegmentHeader {
@@ -39,27 +54,56 @@ impl SegmentHeader {
         page[8..16].copy_from_slice(&self.first.to_le_bytes());
         page[16..24].copy_from_slice(&self.synced.to_le_bytes());
         page[24..28].copy_from_slice(&self.salt.to_le_bytes());
-        page[28..32].copy_from_slice(&u32::from(self.losses_known).to_le_bytes());
+        page[28..32].copy_from_slice(&u32::from(self.known_losses.is_some()).to_le_bytes());
         let checksum = crc32c::crc32c(&page[..32]);
         page[32..SEGMENT_HEADER_BYTES].copy_from_slice(&checksum.to_le_bytes());
+        if let Some(losses) = self.known_losses.as_ref().map(encode_losses) {
+            page[SEGMENT_HEADER_BYTES..][..losses.len()].copy_from_slice(&losses);
+        }
         page
     }
 
     /// `bytes` are the first bytes of a segment. If both copies are valid, the second one counts, because it is newer.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        bytes.chunks(PAGE_BYTES).take(2).filter_map(Self::read_page).next_back()
+        let copies = bytes.chunks(PAGE_BYTES).take(2).filter_map(Self::read_page);
+        copies.reduce(|first, second| Self {
+            known_losses: second.known_losses.or(first.known_losses),
+            ..second
+        })
     }
 
     fn read_page(page: &[u8]) -> Option<Self> {
-        let page = page.first_chunk::<SEGMENT_HEADER_BYTES>()?;
+        let (page, rest) = page.split_first_chunk::<SEGMENT_HEADER_BYTES>()?;
         let is_whole = page.starts_with(MAGIC) && crc32c::crc32c(&page[..32]) == u32_at(page, 32);
         is_whole.then(|| Self {
             first: u64_at(page, 8),
             synced: u64_at(page, 16),
             salt: u32_at(page, 24),
-            losses_known: u32_at(page, 28) != 0,
+            known_losses: decode_losses(rest).filter(|_| u32_at(page, 28) != 0),
         })
     }
+}
+
+fn encode_losses(DamageReport { damaged, lost_segments, .. }: &DamageReport) -> Vec<u8> {
+    let ranges = damaged.iter().take(KNOWN_RANGES_MAX);
+    let segments = lost_segments.iter().take(KNOWN_SEGMENTS_MAX);
+    let mut bytes = Vec::from([ranges.len() as u8, segments.len() as u8]);
+    bytes.extend(
+        ranges.flat_map(|(from, through)| [from, through]).chain(segments).flat_map(|it| it.to_le_bytes()),
+    );
+    [&crc32c::crc32c(&bytes).to_le_bytes()[..], &bytes].concat()
+}
+
+fn decode_losses(bytes: &[u8]) -> Option<DamageReport> {
+    let ([.., ranges, segments], rest) = bytes.split_first_chunk::<6>()?;
+    let (ranges, rest) = rest.split_at_checked(16 * usize::from(*ranges))?;
+    let segments = rest.get(..8 * usize::from(*segments))?;
+    let is_whole = crc32c::crc32c(&bytes[4..6 + ranges.len() + segments.len()]) == u32_at(bytes, 0);
+    is_whole.then(|| DamageReport {
+        damaged: ranges.chunks(16).map(|range| (u64_at(range, 0), u64_at(range, 8))).collect(),
+        lost_segments: segments.chunks(8).map(|segment| u64_at(segment, 0)).collect(),
+        torn: None,
+    })
 }
 
 /// Describes the payload of a frame. The header is stored twice: before the payload, and in the last bytes of the

@@ -1,4 +1,4 @@
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::mem;
 
@@ -42,6 +42,8 @@ pub struct Journal<F> {
     frame: Frame,
     /// The number of bytes that were written to earlier segments since the last rotation.
     earlier_bytes: u64,
+    /// All that was missing when the journal was opened, whether it was known or not.
+    losses: DamageReport,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +62,7 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SegmentStart {
     Empty,
-    /// The segment is empty. Its header says that the store knows about all losses in earlier segments.
+    /// The segment is empty. Its header names the losses in earlier segments that the store knows.
     LossesKnown,
     /// The segment contains the batch in the frame, which has this sequence number.
     Frame(u64),
@@ -86,7 +88,7 @@ impl<F: Files> Journal<F> {
         salt: u32,
         take: impl FnMut(u64, &[u8]),
     ) -> Result<(Self, DamageReport), FileError> {
-        let Replay { mut report, next, last, newest, oldest, bytes } = replay(&files, take)?;
+        let Replay { mut report, known_losses, next, last, newest, oldest, bytes } = replay(&files, take)?;
         if newest == 0 {
             // A journal has at least one segment, so this one was lost.
             report.lost_segments.push(1);
@@ -102,7 +104,8 @@ impl<F: Files> Journal<F> {
         if let Some(last) = last {
             journal.frame.fill(|payload| payload.extend_from_slice(&last));
         }
-        Ok((journal, report))
+        journal.losses = report.clone();
+        Ok((journal, report.without(&known_losses)))
     }
 
     fn new(files: F, next: u64, salt: u32) -> Self {
@@ -111,12 +114,13 @@ impl<F: Files> Journal<F> {
             state: State::Opened { rewrites_last: false },
             segment: 0,
             file_name: String::new(),
-            header: SegmentHeader { first: next, synced: next - 1, salt, losses_known: false },
+            header: SegmentHeader { first: next, synced: next - 1, salt, known_losses: None },
             oldest: 1,
             next,
             position: FRAMES_BEGIN as u64,
             frame: Frame::default(),
             earlier_bytes: 0,
+            losses: DamageReport::default(),
         }
     }
 
@@ -242,9 +246,12 @@ impl<F: Files> Journal<F> {
     }
 
     /// Abandons the file that failed, and writes the batch in the frame to a new segment. If this fails too, the state of the batch is
-    /// unknown.
+    /// unknown, so the error is never [`NoRoom`](FileError::NoRoom).
     fn save_frame(&mut self, sequence: u64) -> Result<(), FileError> {
-        self.start_segment(SegmentStart::Frame(sequence)).inspect_err(|_| self.state = State::Failed)
+        self.start_segment(SegmentStart::Frame(sequence)).map_err(|error| {
+            self.state = State::Failed;
+            FileError::Failed(error.to_string())
+        })
     }
 
     fn start_segment(&mut self, start: SegmentStart) -> Result<(), FileError> {
@@ -253,8 +260,8 @@ impl<F: Files> Journal<F> {
             SegmentStart::Frame(sequence) => (sequence, true),
         };
         let salt = self.header.salt.wrapping_mul(0x915f_77f5).wrapping_add(1);
-        let losses_known = start == SegmentStart::LossesKnown;
-        let header = SegmentHeader { first, synced: first - 1, salt, losses_known };
+        let known_losses = (start == SegmentStart::LossesKnown).then(|| self.losses.clone());
+        let header = SegmentHeader { first, synced: first - 1, salt, known_losses };
         let segment = self.segment + 1;
         let prepared = self.write_segment_file(&header, has_frame).and_then(|()| {
             Span { oldest: self.oldest.min(segment), newest: segment }.write_new(&mut self.files)

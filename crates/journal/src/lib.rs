@@ -29,6 +29,7 @@
 //! - Every `SYNCED_EVERY` batches, the journal updates the second segment header with the last synced batch. This reveals a file that has
 //!   lost its end.
 //! - The file `segments` reveals missing segments.
+//! - When the store has handled a loss, the header of a new segment names it. Any other loss is reported, even in the same segment.
 //!
 //! One case remains: the very last batch is damaged after it was synced, but before its seal has reached the disk. The journal reports this
 //! as a torn write ([`DamageReport::torn`]). Only other nodes that remember the batch can detect the loss.

@@ -24,6 +24,17 @@ impl DamageReport {
     pub fn is_loss(&self) -> bool {
         !self.damaged.is_empty() || !self.lost_segments.is_empty()
     }
+
+    pub(crate) fn without(mut self, known: &Self) -> Self {
+        self.lost_segments.retain(|lost| !known.lost_segments.contains(lost));
+        for &(first, last) in &known.damaged {
+            let around =
+                |(from, through): (u64, u64)| [(from, through.min(first - 1)), (from.max(last + 1), through)];
+            self.damaged =
+                self.damaged.into_iter().flat_map(around).filter(|(from, through)| from <= through).collect();
+        }
+        self
+    }
 }
 
 impl fmt::Display for DamageReport {
@@ -37,7 +48,9 @@ impl fmt::Display for DamageReport {
 }
 
 pub struct Replay {
+    /// This includes the known losses.
     pub report: DamageReport,
+    pub known_losses: DamageReport,
     /// The sequence number of the next batch.
     pub next: u64,
     /// The payload of the batch before `next`, if it can be read.
@@ -74,15 +87,12 @@ pub fn replay(files: &impl Files, mut take: impl FnMut(u64, &[u8])) -> Result<Re
         newest,
         oldest: span.map(|span| span.oldest).or(present.first().copied()).unwrap_or(newest + 1),
         bytes: 0,
+        known_losses: headers.iter().rev().find_map(|(_, it)| it.known_losses.clone()).unwrap_or_default(),
         report,
     };
     for (place, (segment, header)) in headers.iter().enumerate() {
         let end = headers.get(place + 1).map(|(_, next)| next.first);
         let bytes = files.read(&name(*segment), 0..u64::MAX)?;
-        if header.losses_known {
-            replayed.report.damaged.clear();
-            replayed.report.lost_segments.retain(|lost| lost > segment);
-        }
         replayed.bytes += replayed.read_segment(&bytes, header, end, &mut take);
     }
     Ok(replayed)

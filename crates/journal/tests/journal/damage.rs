@@ -1,6 +1,8 @@
 //! Flips one bit in each field of each format, fills pages with zeros, and removes the ends of files and whole files. The journal must
 //! report every missing batch.
 
+use std::collections::BTreeSet;
+
 use cartwheel_journal::simulated_disk::Directory;
 use cartwheel_journal::{DamageReport, Files, Journal};
 
@@ -157,4 +159,69 @@ fn batches_stored_elsewhere_are_not_reported_as_missing() {
     journal.retire(1).expect("retired");
     let (_, report) = Journal::open(journal.files().clone(), 36, 1, |_, _| ()).expect("the journal opens");
     assert_eq!(report, DamageReport::default());
+}
+
+fn payload_of(sequence: u64) -> Vec<u8> {
+    format!("batch {sequence};").into_bytes()
+}
+
+/// Flips a bit in each copy of a batch, or zeroes its page.
+fn damage_batch(directory: &mut Directory, sequence: u64, rng: &mut Rng) {
+    let payload = payload_of(sequence);
+    for name in directory.list().expect("listed") {
+        directory.damage(&name, |bytes| {
+            for page in bytes.chunks_exact_mut(PAGE).filter(|page| page[20..].starts_with(&payload)) {
+                if rng.below(2) == 0 { page[20] ^= 1 } else { page.fill(0) }
+            }
+        });
+    }
+}
+
+#[test]
+fn replay_and_report_equal_what_was_written_and_damaged_however_often() {
+    for seed in 0..100 {
+        let mut rng = Rng(seed);
+        let mut journal = Journal::create(Directory::default(), 1, 3).expect("a new journal");
+        let (mut intact, mut unhandled) = (Vec::new(), BTreeSet::new());
+        for salt in 10..16 {
+            for _ in 0..3 + rng.below(3) {
+                if rng.below(8) == 0 {
+                    journal.rotate().expect("rotated");
+                }
+                let payload = payload_of(journal.last_sequence() + 1);
+                intact.push(journal.write(|bytes| bytes.extend(payload)).expect("written"));
+                journal.sync().expect("synced");
+            }
+            let mut directory = journal.files().clone();
+            for _ in 0..rng.below(3) {
+                let victim = intact.remove(rng.below(intact.len()));
+                damage_batch(&mut directory, victim, &mut rng);
+                unhandled.insert(victim);
+            }
+            let mut read = Vec::new();
+            let take = |sequence, payload: &[u8]| read.push((sequence, payload.to_vec()));
+            let (opened, report) = Journal::open(directory, 0, salt, take).expect("the journal opens");
+            assert_eq!(read, Vec::from_iter(intact.iter().map(|it| (*it, payload_of(*it)))), "seed {seed}");
+            let reported = report.damaged.iter().flat_map(|(from, through)| *from..=*through);
+            assert_eq!(BTreeSet::from_iter(reported), unhandled, "seed {seed}");
+            assert_eq!((report.lost_segments, report.torn), (Vec::new(), None), "seed {seed}");
+            journal = opened;
+            if rng.below(4) > 0 {
+                journal.acknowledge_losses().expect("there is enough space");
+                unhandled.clear();
+            }
+        }
+    }
+}
+
+#[test]
+fn a_second_lost_segment_is_reported() {
+    let mut directory = create_journal().0;
+    for lost in [2, 1] {
+        directory.remove(&format!("{lost}.wal")).expect("removed");
+        let (mut journal, report) = Journal::open(directory, 0, 1, |_, _| ()).expect("the journal opens");
+        assert_eq!(report.lost_segments, [lost]);
+        journal.acknowledge_losses().expect("there is enough space");
+        directory = journal.files().clone();
+    }
 }

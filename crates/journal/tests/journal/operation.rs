@@ -104,3 +104,13 @@ fn frames_inside_a_payload_are_ignored() {
     let (_, report) = Journal::open(directory, 0, 1, |sequence, _| read.push(sequence)).expect("read");
     assert_eq!((read, report.damaged), (vec![1], vec![(2, 2)]));
 }
+
+#[test]
+fn a_batch_that_the_next_start_may_find_is_not_refused_for_lack_of_room() {
+    let mut journal = new_journal();
+    journal.write(|payload| payload.push(1)).expect("written");
+    let bytes = journal.files().bytes();
+    journal.files_mut().limit(Some(bytes));
+    journal.files_mut().fail_sync_after(0);
+    assert!(matches!(journal.sync(), Err(FileError::Failed(_))));
+}
