@@ -100,7 +100,7 @@ impl Committer {
             Ok(()) => {}
             // The disk is full, and the failed commit has changed nothing.
             Err(EngineError::NoRoom) => return self.refuse(&updates),
-            Err(error) => return self.commit_failed(&updates, &error),
+            Err(error) => return self.commit_failed(applied, &error),
         }
         let through = applied.iter().rev().find_map(|completion| match completion {
             StorageCompletion::Applied { ticket, result: Ok(Ok(_)) } => Some(*ticket),
@@ -162,17 +162,16 @@ impl Committer {
     }
 
     /// Stops this boot after a failed commit. The store cannot know whether the next start will find the commit, so
-    /// this boot could issue the dots of that commit a second time. Everything that was applied before this commit is
-    /// already synced.
-    fn commit_failed(&self, updates: &[QueuedUpdate], error: &EngineError) {
-        tracing::error!(%error, updates = updates.len(), "a commit failed; the store refuses everything from now on");
+    /// it reports the same as after a failed sync: a refusal would promise that nothing was stored.
+    fn commit_failed(&self, mut applied: Vec<StorageCompletion>, error: &EngineError) {
+        tracing::error!(%error, updates = applied.len(), "a commit failed; the store refuses everything from now on");
         if error.is_damage() {
             // Otherwise, the next start would not look for the damage, and the same update would fail again.
             self.engine.db.mark_suspect(&[]);
         }
         self.engine.fence();
-        self.refuse(updates);
-        (self.completions)(vec![StorageCompletion::SyncFailed]);
+        applied.push(StorageCompletion::SyncFailed);
+        (self.completions)(applied);
     }
 }
 

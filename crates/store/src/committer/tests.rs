@@ -195,12 +195,13 @@ fn after_a_failed_sync_everything_is_refused() {
 }
 
 #[test]
-fn a_failed_commit_fails_its_whole_batch_and_all_that_follow() {
+fn a_failed_commit_leaves_its_batch_in_doubt_and_fails_all_that_follow() {
     let dir = TempDir::new().expect("a directory");
     let opened = open_store(&dir);
     opened.faults().fail_commits();
     let done = run_committer(&opened, vec![(key("alice"), put(1, b"milk")), (key("bob"), put(2, b"bread"))]);
-    assert_eq!(done, [failed(1), failed(2), StorageCompletion::SyncFailed]);
+    assert!(done[..2].iter().all(|it| matches!(it, StorageCompletion::Applied { result: Ok(Ok(_)), .. })));
+    assert_eq!(done[2..], [StorageCompletion::SyncFailed], "neither refused nor durable");
     assert_eq!(run_committer(&opened, vec![(key("alice"), put(3, b"milk"))]), [failed(1)]);
 }
 
