@@ -27,7 +27,7 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
     let settings = Settings::load_with(config, environment())?;
     let bar = progress_bar(None, "{spinner} {human_pos} records read ({elapsed})");
     let (mut records, mut new_keys, mut new_versions) = (0, 0, 0);
-    let takes = |key: &Key, novelty| {
+    let mut takes = |key: &Key, novelty| {
         bar.inc(1);
         records += 1;
         let is_chosen = bucket.is_empty() || bucket.iter().any(|name| name.as_bytes() == key.bucket());
@@ -40,9 +40,12 @@ pub fn run(Args { old, config, bucket, dry_run }: &Args) -> CommandResult {
         if *dry_run {
             bar.suspend(|| print_line(&format!("{what} {key}")));
         }
-        !dry_run
+        true
     };
-    let unreadable = cartwheel_node::read_back(&settings, old, takes)?;
+    let unreadable = match dry_run {
+        true => cartwheel_node::preview_read_back(&settings, old, |key, novelty| _ = takes(key, novelty))?,
+        false => cartwheel_node::read_back(&settings, old, takes)?,
+    };
     bar.finish_and_clear();
     let mut text = format!(
         "{} has {}. The node {} {}, and versions of {}.",

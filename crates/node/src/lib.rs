@@ -45,7 +45,7 @@ pub use config::{
     Settings, SettingsError, is_provable,
 };
 pub use lifecycle::degraded;
-pub use lifecycle::restore::{RestoreTarget, read_back, restore, verify_backup};
+pub use lifecycle::restore::{RestoreTarget, preview_read_back, read_back, restore, verify_backup};
 pub use lifecycle::start::{RunError, RunningNode, StartError, check_files, rebuild, set_aside, start};
 pub use metrics::MemoryReport;
 pub use metrics::counters::Counters;

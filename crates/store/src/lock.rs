@@ -26,6 +26,19 @@ impl DirectoryLock {
         Self::acquire_within(dir, LOCK_TIMEOUT)
     }
 
+    /// Refuses a directory whose files a running node may change under a reader. This works on a read-only disk.
+    pub fn check_unused(dir: &Path) -> Result<(), OpenError> {
+        let Ok(file) = File::open(dir.join(LOCK_FILE)) else { return Ok(()) };
+        let end = Instant::now() + LOCK_TIMEOUT;
+        while matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
+            if Instant::now() >= end {
+                return Err(OpenError::InUse { path: dir.to_owned() });
+            }
+            thread::sleep(RETRY_INTERVAL);
+        }
+        Ok(())
+    }
+
     pub fn acquire_within(dir: &Path, timeout: Duration) -> Result<Self, OpenError> {
         let path = dir.join(LOCK_FILE);
         let end = Instant::now() + timeout;

@@ -5,21 +5,24 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cartwheel_core::Key;
+use cartwheel_core::membership::Cluster;
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::{Policy, Siblings};
 use cartwheel_wire::decode_key;
+use lsm_tree::Slice;
 use thiserror::Error;
 
 use crate::boot::BootFile;
 use crate::committer::{BATCH_BYTES_MAX, BATCH_UPDATES_MAX, Batch};
 use crate::database::{EngineError, Keyspace, Remains};
 use crate::disk_space::AllowedUpdates;
-use crate::engine;
 use crate::error::OpenError;
 use crate::identity::Identity;
-use crate::open::OpenedStore;
+use crate::lock::DirectoryLock;
+use crate::open::{OpenedStore, Store};
 use crate::record::decode_with_checksum;
+use crate::{cluster_file, engine};
 
 /// How a record of the old directory relates to the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +58,8 @@ impl OpenedStore {
         policy: impl Fn(&Key) -> Policy,
         mut takes: impl FnMut(&Key, Novelty) -> bool,
     ) -> Result<u64, ReadBackError> {
-        let (engine, remains) = (&*self.engine, Remains::open(&self.find_engine(old)?)?);
+        let (engine, remains) =
+            (&*self.engine, Remains::open(&find_engine(old, &self.engine.identity()?.0)?)?);
         let commit = |batch: Batch| match engine.db.allowed_updates() {
             _ if !batch.has_changes() => Ok(()),
             AllowedUpdates::Everything => Ok(batch.commit().and_then(|()| engine.sync())?),
@@ -64,9 +68,7 @@ impl OpenedStore {
         let (mut batch, mut updates, mut unreadable) = (Batch::new(engine), 0, 0);
         for entry in remains.records() {
             let (disk_key, _, encoded) = entry?;
-            let (Ok(key), Ok(record)) =
-                (decode_key(&disk_key), decode_with_checksum(&disk_key, &Bytes::from(encoded)))
-            else {
+            let Some((key, siblings)) = decode(&disk_key, encoded) else {
                 unreadable += 1;
                 continue;
             };
@@ -74,7 +76,7 @@ impl OpenedStore {
                 Err(StorageError::Failed) => return Err(ReadBackError::Damaged),
                 held => held.ok().flatten().unwrap_or_default().siblings,
             };
-            let (siblings, policy) = (record.siblings, policy(&key));
+            let policy = policy(&key);
             if takes(&key, novelty(&held, &siblings, policy)) {
                 // Unlike a merge, this update also replaces a damaged record.
                 unreadable +=
@@ -91,18 +93,58 @@ impl OpenedStore {
             .write(engine.data_directory())?;
         Ok(unreadable + remains.gaps())
     }
+}
 
-    /// Refuses the data of another cluster.
-    fn find_engine(&self, old: &Path) -> Result<std::path::PathBuf, ReadBackError> {
-        let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
-        let found = [engine::directory(old), old.to_owned()].into_iter().find(has_records);
-        let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
-        if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
-            let (own, _) = self.engine.identity()?;
-            own.check_owner(&Identity { node: own.node.clone(), ..owner }, old)?;
-        }
-        Ok(path)
+impl Store {
+    /// Returns the cluster's state in the directory of a stopped node. It changes no file.
+    pub fn saved_cluster(dir: &Path) -> Result<Option<Cluster>, OpenError> {
+        DirectoryLock::check_unused(dir)?;
+        cluster_file::read(dir)
     }
+
+    /// Reports what [`OpenedStore::read_back`] would find, but changes no file of the data directory `dir`.
+    pub fn compare(
+        (dir, owner): (&Path, &Identity),
+        old: &Path,
+        policy: impl Fn(&Key) -> Policy,
+        mut report: impl FnMut(&Key, Novelty),
+    ) -> Result<u64, ReadBackError> {
+        let remains = Remains::open(&find_engine(old, owner)?)?;
+        let mut own = Remains::open(&find_engine(dir, owner)?)?.records().peekable();
+        let mut unreadable = 0;
+        for entry in remains.records() {
+            let (disk_key, _, encoded) = entry?;
+            let mut held = Siblings::default();
+            while let Some(entry) = own.next_if(|it| !it.as_ref().is_ok_and(|(key, ..)| *key > disk_key)) {
+                let (own_key, _, encoded) = entry?;
+                if own_key == disk_key
+                    && let Some((_, siblings)) = decode(&own_key, encoded)
+                {
+                    held = siblings;
+                }
+            }
+            match decode(&disk_key, encoded) {
+                Some((key, siblings)) => report(&key, novelty(&held, &siblings, policy(&key))),
+                None => unreadable += 1,
+            }
+        }
+        Ok(unreadable + remains.gaps())
+    }
+}
+
+fn decode(disk_key: &[u8], encoded: Slice) -> Option<(Key, Siblings)> {
+    Some((decode_key(disk_key).ok()?, decode_with_checksum(disk_key, &Bytes::from(encoded)).ok()?.siblings))
+}
+
+/// Refuses the data of another cluster.
+fn find_engine(old: &Path, own: &Identity) -> Result<std::path::PathBuf, ReadBackError> {
+    let has_records = |path: &std::path::PathBuf| path.join(Keyspace::Records.name()).is_dir();
+    let found = [engine::directory(old), old.to_owned()].into_iter().find(has_records);
+    let path = found.ok_or_else(|| ReadBackError::NoEngine(old.display().to_string()))?;
+    if let Ok(Some((owner, _))) = Identity::read(&path.join("..")) {
+        own.check_owner(&Identity { node: own.node.clone(), ..owner }, old)?;
+    }
+    Ok(path)
 }
 
 fn novelty(held: &Siblings, old: &Siblings, policy: Policy) -> Novelty {

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use crate::boot::BootFile;
-use crate::database::{Database, EngineError, Keyspace, format_1};
+use crate::database::{Database, EngineError, format_1};
 use crate::error::OpenError;
 use crate::identity::Identity;
+use crate::lock::DirectoryLock;
 use crate::open::Store;
 use crate::record::decode_with_checksum;
 use crate::{cluster_file, engine};
@@ -23,8 +24,9 @@ pub struct VerifiedBackup {
 }
 
 impl Store {
-    /// Reads all of `backup`. `progress` gets the number of records so far.
+    /// Reads all of `backup`, and changes nothing. `progress` gets the number of records so far.
     pub fn verify(backup: &Path, progress: impl Fn(u64)) -> Result<VerifiedBackup, OpenError> {
+        DirectoryLock::check_unused(backup)?;
         let gone = |name: &str| OpenError::Damaged { path: backup.join(name), reason: "it is gone".into() };
         let (owner, _) = Identity::read(backup)?.ok_or_else(|| gone("identity"))?;
         BootFile::read(backup)?.ok_or_else(|| gone("boot"))?;
@@ -49,8 +51,8 @@ fn count_records(
     progress: impl Fn(u64),
 ) -> Result<(), EngineError> {
     let records = verified.records.insert(0);
-    for entry in Database::open_checked(path)?.iter(Keyspace::Records) {
-        let (disk_key, encoded) = entry?;
+    for entry in Database::checked_records(path)? {
+        let (disk_key, _, encoded) = entry?;
         verified.damaged_records += u64::from(decode_with_checksum(&disk_key, &encoded.into()).is_err());
         *records += 1;
         progress(*records);

@@ -5,6 +5,7 @@ use std::path::Path;
 use cartwheel_core::Key;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Cluster;
+use cartwheel_core::version::Policy;
 use cartwheel_store::{Identity, Novelty, OpenError, Store, VerifiedBackup};
 
 use crate::config::Settings;
@@ -59,18 +60,34 @@ pub fn read_back(
     old: &Path,
     takes: impl FnMut(&Key, Novelty) -> bool,
 ) -> Result<u64, String> {
+    let (_, policy) = stopped_node(settings)?;
+    let store = open_store(&settings.clone().of_data()).map_err(|error| error.to_string())?;
+    store.read_back(old, policy, takes).map_err(|error| error.to_string())
+}
+
+/// Reports what [`read_back`] would find, and changes no file.
+pub fn preview_read_back(
+    settings: &Settings,
+    old: &Path,
+    report: impl FnMut(&Key, Novelty),
+) -> Result<u64, String> {
+    let (owner, policy) = stopped_node(settings)?;
+    Store::compare((&settings.file.data, &owner), old, policy, report).map_err(|error| error.to_string())
+}
+
+/// Returns the owner of the node's data, and the policy of each key.
+fn stopped_node(settings: &Settings) -> Result<(Identity, impl Fn(&Key) -> Policy), String> {
     let data = &settings.file.data;
     let unstarted = || {
         format!("{} has no data of a cluster; let the node run for some seconds, and stop it", data.display())
     };
-    Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
-    let mut store = open_store(&settings.clone().of_data()).map_err(|error| match error {
+    let owner = Store::owner(data).map_err(|error| error.to_string())?.ok_or_else(unstarted)?;
+    let cluster = Store::saved_cluster(data).map_err(|error| match error {
         OpenError::InUse { .. } => format!("{error}; stop the node first"),
         error => error.to_string(),
     })?;
-    let (cluster, defaults) = (store.cluster.take().ok_or_else(unstarted)?, settings.core.effective_props());
-    let policy = |key: &Key| cluster.effective_props(key, &defaults).policy;
-    store.read_back(old, policy, takes).map_err(|error| error.to_string())
+    let (cluster, defaults) = (cluster.ok_or_else(unstarted)?, settings.core.effective_props());
+    Ok((owner, move |key: &Key| cluster.effective_props(key, &defaults).policy))
 }
 
 fn check_names(owner: &Identity, cluster: &str, node: &str, target: RestoreTarget) -> Result<(), String> {

@@ -21,7 +21,7 @@ use crate::sync::lock;
 /// The search for the end of a gap compares only this many bytes of each key.
 const PREFIX_BYTES: usize = 16;
 
-type Versions = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + Send>;
+pub type Versions = Box<dyn Iterator<Item = lsm_tree::Result<InternalValue>> + Send>;
 
 /// The readers add the ranges that they could not read.
 type FoundGaps = Arc<Mutex<Vec<Tokens>>>;
@@ -85,28 +85,34 @@ impl Remains {
 
     /// Returns the latest readable version of each key with the number of its batch, in the order of the keys.
     pub fn records(&self) -> impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>> + use<> {
-        let version = |(key, sequence, value): (&Slice, u64, &Option<Slice>)| {
-            let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
-            Ok(InternalValue::from_components(
-                key.clone(),
-                value.clone().unwrap_or_else(Slice::empty),
-                sequence,
-                kind,
-            ))
-        };
-        let recent: Versions =
-            Box::new(Vec::from_iter(self.recent.read().entries(Keyspace::Records).map(version)).into_iter());
-        let tables = self.tables.iter().map(|file| read_table(file, &self.gaps));
-        let mut last = None;
-        Merger::new(tables.chain([recent]).collect()).filter_map(move |version| match version {
-            Ok(version) if last.as_ref() == Some(&version.key.user_key) => None,
-            Ok(InternalValue { key, value }) => {
-                last = Some(key.user_key.clone());
-                (!key.is_tombstone()).then(|| Ok((key.user_key, key.seqno, value)))
-            }
-            Err(error) => Some(Err(error.into())),
-        })
+        latest_records(&self.recent, self.tables.iter().map(|file| read_table(file, &self.gaps)).collect())
     }
+}
+
+/// Merges the records of a journal and of tables, and leaves out those that were removed.
+pub fn latest_records(
+    recent: &Generation,
+    mut tables: Vec<Versions>,
+) -> impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>> + use<> {
+    let version = |(key, sequence, value): (&Slice, u64, &Option<Slice>)| {
+        let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
+        Ok(InternalValue::from_components(
+            key.clone(),
+            value.clone().unwrap_or_else(Slice::empty),
+            sequence,
+            kind,
+        ))
+    };
+    tables.push(Box::new(Vec::from_iter(recent.read().entries(Keyspace::Records).map(version)).into_iter()));
+    let mut last = None;
+    Merger::new(tables).filter_map(move |version| match version {
+        Ok(version) if last.as_ref() == Some(&version.key.user_key) => None,
+        Ok(InternalValue { key, value }) => {
+            last = Some(key.user_key.clone());
+            (!key.is_tombstone()).then(|| Ok((key.user_key, key.seqno, value)))
+        }
+        Err(error) => Some(Err(error.into())),
+    })
 }
 
 /// A table that has lost its end cannot be opened, but its first blocks can be read.

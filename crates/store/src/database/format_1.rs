@@ -17,7 +17,7 @@ use lsm_tree::{AbstractTree, Slice};
 
 use self::journal::Entry;
 use super::files::Directory;
-use super::tables::{Caches, Tables, check_tables};
+use super::tables::{Caches, Tables, checked_tables};
 use super::{Batch, Change, EngineError, KEYSPACES, Keyspace, salt};
 use crate::file_system::{is_unreadable, sync_directory};
 
@@ -67,11 +67,10 @@ pub fn convert(from: &Path, to: &Path) -> Result<bool, EngineError> {
 
 /// Compares all tables with their checksums.
 pub fn check(path: &Path) -> Result<(), EngineError> {
-    let files = Caches::default();
     for entry in fs::read_dir(path.join("keyspaces"))? {
         let tree = entry?.path();
         if tree.is_dir() {
-            check_tables(&files.open(&tree)?)?;
+            checked_tables(&tree)?;
         }
     }
     Ok(())

@@ -4,17 +4,14 @@ use std::fs;
 use std::path::Path;
 
 use cartwheel_journal::{DamageReport, Journal};
-use lsm_tree::{AbstractTree, Table, Tree};
+use lsm_tree::{AbstractTree, Slice, Table, Tree};
 
 use super::files::Directory;
 use super::gaps::{ALL_TOKENS, Gaps};
 use super::memory::Generation;
 use super::removals::{self, Header, Removal, Removals};
-use super::snapshot::View;
-use super::tables::{Caches, Tables, check_table, check_tables};
-use super::{
-    Batch, Change, Database, EngineError, KEYSPACES, Keyspace, Snapshot, damaged_tables, salt, try_each,
-};
+use super::tables::{Caches, check_table, checked_tables};
+use super::{Batch, Change, Database, EngineError, KEYSPACES, Keyspace, damaged_tables, salt, try_each};
 use crate::file_system::{remove_directory, sync_directory};
 
 /// This file exists after damage was found. It has a line for each damaged table. If it is empty, all tables are suspect.
@@ -72,20 +69,25 @@ impl Database {
         Ok(fs::remove_file(self.path().join(REINDEX))?)
     }
 
-    /// Returns the content of a database if all its files have the right checksums. Nothing is written to its journal.
-    pub fn open_checked(path: &Path) -> Result<Snapshot, EngineError> {
-        let caches = Caches::default();
-        let trees = try_each(|keyspace| caches.open(&path.join(keyspace.name())))?;
-        trees.iter().try_for_each(check_tables)?;
-        let Replay { recent, found, .. } = read_journal(path, in_tables(&trees))?;
+    /// Returns the records of a database if all its files have the right checksums. It changes no file.
+    pub fn checked_records(
+        path: &Path,
+    ) -> Result<impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>>, EngineError> {
+        let tables = try_each(|keyspace| checked_tables(&path.join(keyspace.name())))?;
+        let in_tables =
+            tables.each_ref().map(|it| it.iter().map(Table::get_highest_seqno).max().unwrap_or(0));
+        let Replay { recent, found, .. } = read_journal(path, in_tables)?;
         if found.is_loss() {
             return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
         }
         if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
             return Err(EngineError::damaged(&path.join(removals::FILE), "it fails its checksum"));
         }
-        let tables = trees.each_ref().map(|tree| Tables::of(tree).into());
-        Ok(Snapshot::of(&View { generations: vec![recent.into()], tables }, &Default::default()))
+        let versions = |table: &Table| -> damaged_tables::Versions { Box::new(table.iter()) };
+        Ok(damaged_tables::latest_records(
+            &recent,
+            tables[Keyspace::Records as usize].iter().map(versions).collect(),
+        ))
     }
 }
 

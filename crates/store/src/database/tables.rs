@@ -186,6 +186,17 @@ fn undo_failed_change(tree: &Tree) -> Result<(), EngineError> {
 /// Returns the numbers of the tables that the list in `path` names. `lsm-tree` stores a checksum of this list, but never checks
 /// it. With one flipped bit, it could read a shorter list, and would then delete the tables that are not in it.
 pub fn listed_tables(path: &Path) -> Result<Vec<u64>, EngineError> {
+    Ok(read_list(path)?.iter().map(|table| table.number).collect())
+}
+
+struct ListedTable {
+    number: u64,
+    checksum: Checksum,
+    /// `lsm-tree` adds this to the sequence number of each entry.
+    sequence_offset: SeqNo,
+}
+
+fn read_list(path: &Path) -> Result<Vec<ListedTable>, EngineError> {
     let (current, number) = current(path)?;
     let list = fs::read(path.join(format!("v{number}"))).unwrap_or_default();
     let is_whole = fs::read(&current)?.get(8..24) == Some(&xxh3_128(&list).to_le_bytes());
@@ -195,7 +206,7 @@ pub fn listed_tables(path: &Path) -> Result<Vec<u64>, EngineError> {
 
 /// The list ends with a table of its sections: position (8 bytes), length (8), length of the name (2), and name. The section
 /// `tables` has the levels, their runs and their tables, each after their number.
-fn parse_list(list: &[u8]) -> Option<Vec<u64>> {
+fn parse_list(list: &[u8]) -> Option<Vec<ListedTable>> {
     const TABLE_BYTES: usize = 33;
     let name = list.windows(8).rposition(|bytes| bytes == b"\x06\0tables")?;
     let position = u64::from_le_bytes(*list.get(name.checked_sub(16)?..)?.first_chunk()?);
@@ -203,7 +214,12 @@ fn parse_list(list: &[u8]) -> Option<Vec<u64>> {
     for _level in 0..*rest.split_off_first()? {
         for _run in 0..*rest.split_off_first()? {
             for _ in 0..u32::from_le_bytes(*rest.split_off(..4)?.first_chunk()?) {
-                tables.push(u64::from_le_bytes(*rest.split_off(..TABLE_BYTES)?.first_chunk()?));
+                let table = rest.split_off(..TABLE_BYTES)?;
+                tables.push(ListedTable {
+                    number: u64::from_le_bytes(*table.first_chunk()?),
+                    checksum: Checksum::from_raw(u128::from_le_bytes(*table[9..].first_chunk()?)),
+                    sequence_offset: u64::from_le_bytes(*table.last_chunk()?),
+                });
             }
         }
     }
@@ -221,17 +237,41 @@ pub fn replace_checksum(path: &Path, old: Checksum, new: Checksum) -> Result<(),
     Ok(replace(&current, &[&(number + 1).to_le_bytes()[..], &xxh3_128(&list).to_le_bytes(), &[0]].concat())?)
 }
 
-pub fn check_tables(tree: &Tree) -> Result<(), EngineError> {
-    tree.current_version().iter_tables().try_for_each(|table| check_table(table, |_| true))
+/// Returns the tables of the tree in `path` if they have the right checksums. This only reads, whereas `lsm-tree` deletes the files
+/// that its list does not name when it opens a tree.
+pub fn checked_tables(path: &Path) -> Result<Vec<Table>, EngineError> {
+    let Caches { cache, files, .. } = Caches::default();
+    let open = |ListedTable { number, checksum, sequence_offset }| {
+        let file = path.join("tables").join(number.to_string());
+        check_file(&file, checksum, |_| true)?;
+        Ok(Table::recover(
+            file,
+            checksum,
+            sequence_offset,
+            0,
+            cache.clone(),
+            Some(files.clone()),
+            false,
+            false,
+        )?)
+    };
+    read_list(path)?.into_iter().map(open).collect()
 }
 
 /// Compares a table with its checksum. `goes_on` gets the number of bytes of each step, and can end the check early.
 ///
 /// The page cache is bypassed if possible: it may hide damage, and holds what clients need.
-pub fn check_table(table: &Table, mut goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
+pub fn check_table(table: &Table, goes_on: impl FnMut(u64) -> bool) -> Result<(), EngineError> {
+    check_file(&table.path, table.checksum(), goes_on)
+}
+
+fn check_file(
+    path: &Path,
+    checksum: Checksum,
+    mut goes_on: impl FnMut(u64) -> bool,
+) -> Result<(), EngineError> {
     const STEP_BYTES: usize = 256 << 10;
     const ALIGNMENT: usize = 4_096;
-    let path = table.path.as_path();
     let direct = File::options().read(true).custom_flags(DIRECT_IO).open(path);
     let mut file = direct.or_else(|_| File::open(path)).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => EngineError::damaged(path, "it is gone"),
@@ -253,7 +293,7 @@ pub fn check_table(table: &Table, mut goes_on: impl FnMut(u64) -> bool) -> Resul
             return Ok(());
         }
     }
-    match hash.digest128() == table.checksum().into_u128() {
+    match hash.digest128() == checksum.into_u128() {
         true => Ok(()),
         false => Err(EngineError::damaged(path, "it is not what was written")),
     }

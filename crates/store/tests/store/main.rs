@@ -12,6 +12,7 @@ mod index;
 mod kept;
 mod kill;
 mod pages;
+mod reading;
 mod stepped;
 mod support;
 mod tombstones;
