@@ -78,6 +78,7 @@ mod deadlines;
 pub mod flaw;
 mod former_names;
 pub mod id;
+pub mod import;
 mod invariants;
 mod key;
 pub mod listing;

@@ -19,6 +19,7 @@ use crate::coordinator::{EmptyFallbacks, ForwardedPuts, Gets, Listings, Offers, 
 use crate::cx::{Cx, Env};
 use crate::deadlines::Timer;
 use crate::id::NodeId;
+use crate::import;
 use crate::key::Key;
 use crate::membership::{
     BootId, Cluster, ClusterDigest, FailureDetector, Gossip, IgnoredSwimMessages, LastBoot, NotReadyReason,
@@ -201,6 +202,16 @@ impl<'a> Status<'a> {
     /// Returns the effective properties of the buckets of a type that set none themselves.
     pub fn effective_props_of_type(&self, name: &[u8]) -> EffectiveProps {
         self.cluster().effective_props_of_type(name, &self.node.env.config.effective_props())
+    }
+
+    /// Call this before the get of an import, so that a write which the get misses is later than `now`.
+    pub fn import_target(&self, key: &Key, now: Now) -> import::Target {
+        import::Target {
+            policy: self.effective_props_of_key(key).policy,
+            now: self.node.env.cluster_time(now).for_reads,
+            fence: self.cluster().fence,
+            has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
+        }
     }
 
     /// Counts the homes of `key` among `nodes`, such as those of [`Answer::by`](crate::Answer::by).

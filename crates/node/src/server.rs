@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::import::Target;
 use cartwheel_core::membership::{Metadata, NotReadyReason};
 use cartwheel_core::message::{LivenessMessage, Message};
 use cartwheel_core::replica::HintTotal;
@@ -99,6 +100,7 @@ pub(crate) enum NodeRequest {
     Metadata(oneshot::Sender<Metadata>),
     Types(oneshot::Sender<Vec<TypeReport>>),
     OwnProps(oneshot::Sender<Vec<PropsLine>>),
+    ImportTargets(Vec<Key>, oneshot::Sender<Vec<Target>>),
     List(ListingCall),
 }
 
@@ -260,6 +262,10 @@ impl Server {
             NodeRequest::Metadata(answer) => drop(answer.send(self.node.status().cluster().metadata.clone())),
             NodeRequest::Types(answer) => drop(answer.send(self.type_reports())),
             NodeRequest::OwnProps(answer) => drop(answer.send(self.own_props())),
+            NodeRequest::ImportTargets(keys, answer) => {
+                let status = self.node.status();
+                drop(answer.send(keys.iter().map(|key| status.import_target(key, self.now)).collect()));
+            }
             NodeRequest::List(request) => self.on_listing_request(request),
         }
     }

@@ -40,6 +40,7 @@ struct Summary {
     outdated: usize,
     deleted: usize,
     undeleted: usize,
+    expired: usize,
     /// The bucket types and buckets that got their properties from the file.
     props_set: usize,
     warnings: Vec<String>,
@@ -124,7 +125,7 @@ impl Import<'_> {
 
     async fn send_batch(&mut self) -> Result<(), Stop> {
         let Some(&first) = self.numbers.first() else { return Ok(()) };
-        let outcomes = self.client.post_repeatable("/cartwheel/data/import", &self.batch).await;
+        let outcomes = self.client.post_repeatable("/cartwheel/data/import?expired=true", &self.batch).await;
         let outcomes: Vec<ImportOutcome> =
             outcomes.map_err(|why| format!("{why}; stopped at line {first}"))?;
         self.batch.lines.clear();
@@ -136,6 +137,7 @@ impl Import<'_> {
                 Some(ImportOutcome::Outdated) => &mut self.summary.outdated,
                 Some(ImportOutcome::Deleted) => &mut self.summary.deleted,
                 Some(ImportOutcome::Undeleted) => &mut self.summary.undeleted,
+                Some(ImportOutcome::Expired) => &mut self.summary.expired,
                 Some(ImportOutcome::Refused(why)) => return Err(Stop::BadLine(self.file.at(number, &why))),
                 None => return Err(format!("{} says nothing of line {number}", self.client).into()),
             } += 1;
@@ -202,7 +204,7 @@ async fn set_props(client: &Client, line: &PropsLine) -> Result<Result<(), Strin
 
 impl Summary {
     fn keys(&self) -> usize {
-        self.imported + self.unchanged + self.outdated + self.deleted + self.undeleted
+        self.imported + self.unchanged + self.outdated + self.deleted + self.undeleted + self.expired
     }
 
     fn text(&self) -> String {
@@ -211,6 +213,7 @@ impl Summary {
             (self.outdated, "replaced by later writes, which stay"),
             (self.deleted, "deleted since the export; --undelete writes them again"),
             (self.undeleted, "undeleted"),
+            (self.expired, "expired since the export"),
         ];
         let others = others.iter().filter(|(count, _)| *count > 0);
         let mut lines = vec![format!("imported {}", counted(self.imported, "key"))];

@@ -229,3 +229,23 @@ fn an_import_keeps_later_writes_and_deletes_unless_it_is_told_to_undelete() {
     set_props(node, "b", &json!({ "last_write_wins": true }));
     assert!(run(node, &["import", &file], 2).1.contains("b/deleted has 2 siblings"));
 }
+
+#[test]
+fn an_import_gives_new_dots_while_an_absent_home_may_have_a_tombstone() {
+    let source = Cluster::of_size(1, |_| String::new());
+    let mut target = Cluster::of_three_with(&["reap_after_ms = 2000", "request_timeout_ms = 2000"]);
+    let file = path_in(&source, "export");
+    run(&source.nodes[0], &["put", "b", "k", "v"], 0);
+    run(&source.nodes[0], &["export", &file], 0);
+    run(&target.nodes[0], &["put", "b", "other", "v"], 0);
+    run(&target.nodes[0], &["delete", "b", "other"], 0);
+    wait_until("the tombstone is reaped", || target.nodes[0].status()["reaped"] != 0);
+    target.nodes[2].kill();
+    for outcome in ["imported", "unchanged"] {
+        assert_eq!(run_json(&target.nodes[0], &["import", &file], 0)[outcome], 1);
+    }
+    let [old, new] =
+        [source, target].map(|it| run_json(&it.nodes[0], &["get", "b", "k"], 0)["values"][0].take());
+    assert_eq!(new["value"], "v");
+    assert_ne!(new["vtag"], old["vtag"]);
+}

@@ -220,6 +220,8 @@ pub enum ImportOutcome {
     /// The key was deleted later, and stays so.
     Deleted,
     Undeleted,
+    /// Only a request with the query `expired=true` gets this. Other callers may not know it, and get `Deleted`.
+    Expired,
     Refused(String),
 }
 

@@ -19,8 +19,8 @@ use super::body::RequestBody;
 use super::{RequestFailure, Response};
 use crate::admin::cluster::AdminError;
 use crate::admin::data::{
-    BucketSize, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page, PageRequest, UserBytes,
-    bucket_of,
+    BucketSize, ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX, KeyLine, LINE_BYTES_MAX, Page,
+    PageRequest, UserBytes, bucket_of,
 };
 use crate::clients::api::new_request_id;
 use crate::clients::connection::ClientConnection;
@@ -63,7 +63,12 @@ impl ClientConnection {
                 let bucket = Bucket { bucket_type: bucket_type.0.clone(), name: bucket.0.clone() };
                 principal.authorize(&Access::to_bucket(action, bucket))?;
             }
-            return Ok(json(&self.import(request).await?)?);
+            let mut outcomes = self.import(request).await?;
+            if head.uri.query() != Some("expired=true") {
+                let expired = outcomes.iter_mut().filter(|it| **it == ImportOutcome::Expired);
+                expired.for_each(|it| *it = ImportOutcome::Deleted);
+            }
+            return Ok(json(&outcomes)?);
         }
         let (request, _): (PageRequest, _) =
             parse_up_to(&self.api.bodies, head, body, PAGE_REQUEST_BYTES_MAX).await?;

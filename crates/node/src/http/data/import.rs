@@ -1,22 +1,20 @@
-//! Merges the keys of an export into the cluster.
-//!
-//! The versions keep their dots. A dot contains the random id of its store, so those of another cluster are never mistaken for
-//! writes of this one. An import is therefore like a replica that returns: it replaces only what its writers had read.
+//! Merges the keys of an export into the cluster, as [`cartwheel_core::import`] decides.
 
 use cartwheel_core::bucket::Bucket;
-use cartwheel_core::version::{Policy, SIBLINGS_MAX, Siblings};
-use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
+use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
+use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
+use cartwheel_core::{Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
 use cartwheel_riak::props::Owner;
 
-use super::{CALLS_MAX, no_type};
+use super::{CALLS_MAX, majority, no_type};
 use crate::admin::cluster::AdminError;
 use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
 use crate::clients::connection::ClientConnection;
+use crate::server::NodeRequest;
 
 struct Incoming {
     key: Key,
     state: Siblings,
-    policy: Policy,
 }
 
 impl ClientConnection {
@@ -26,12 +24,17 @@ impl ClientConnection {
             return Err(AdminError::new("invalid", why));
         }
         let (incoming, refusal) = self.decode_lines(&request).await?;
+        let deletes = if request.undelete { Deletes::Undo } else { Deletes::Keep };
         let mut outcomes = Vec::new();
         for some in incoming.chunks(CALLS_MAX) {
             let keys: Vec<Key> = some.iter().map(|it| it.key.clone()).collect();
             let (mut merges, mut is_refused) = (Vec::new(), false);
-            for (incoming, held) in some.iter().zip(self.read_all(&keys).await?) {
-                let (outcome, state) = incoming.against(&held, request.undelete);
+            let targets =
+                self.api.send_request(|answer| NodeRequest::ImportTargets(keys.clone(), answer)).await?;
+            let reads = self.read_targets(&keys, &targets).await?;
+            for ((incoming, target), (held, homes)) in some.iter().zip(targets).zip(reads) {
+                let (outcome, state) = target.decide(&incoming.state, (&held, homes), deletes);
+                let outcome = report(&incoming.key, outcome);
                 let merge = |siblings| ClientOp::Merge { siblings, options: WriteOptions::default() };
                 merges.extend(state.map(|state| (incoming.key.clone(), merge(state))));
                 is_refused = matches!(outcome, ImportOutcome::Refused(_));
@@ -49,6 +52,24 @@ impl ClientConnection {
         Ok(outcomes)
     }
 
+    async fn read_targets(
+        &self,
+        keys: &[Key],
+        targets: &[Target],
+    ) -> Result<Vec<(Answer, Homes)>, AdminError> {
+        let get = |target: &Target| match target.homes_to_read() {
+            Homes::All => ClientOp::Get(all_homes()),
+            _ => ClientOp::Get(majority()),
+        };
+        let homes = targets.iter().map(Target::homes_to_read);
+        match self.run_all(keys.iter().cloned().zip(targets.iter().map(get)).collect()).await {
+            Err(_) if homes.clone().any(|homes| homes == Homes::All) => {
+                Ok(self.read_all(keys).await?.into_iter().map(|held| (held, Homes::Majority)).collect())
+            }
+            answers => Ok(answers?.into_iter().zip(homes).collect()),
+        }
+    }
+
     /// Returns the lines before the first bad one, and what is wrong with that.
     async fn decode_lines(
         &self,
@@ -61,47 +82,35 @@ impl ClientConnection {
                 Err(why) => return Ok((all, Some(why))),
             };
             let bucket = Bucket::of(&key);
-            let policy = match all.last().filter(|last| bucket.contains(&last.key)) {
-                Some(last) => last.policy,
-                None => match self.api.props_of(&Owner::Bucket(bucket)).await? {
-                    Some(props) => props.effective_props.policy,
-                    None => return Ok((all, Some(no_type(key.bucket_type())))),
-                },
-            };
-            all.push(Incoming { key, state, policy });
+            let is_checked = all.last().is_some_and(|last| bucket.contains(&last.key));
+            if !is_checked && self.api.props_of(&Owner::Bucket(bucket)).await?.is_none() {
+                return Ok((all, Some(no_type(key.bucket_type()))));
+            }
+            all.push(Incoming { key, state });
         }
         Ok((all, None))
     }
 }
 
-impl Incoming {
-    /// Decides what happens to a key for which a get has returned `held`. The function also returns the state to write.
-    fn against(&self, held: &Answer, undelete: bool) -> (ImportOutcome, Option<Siblings>) {
-        let Self { key, state, policy } = self;
-        let count = state.versions().len();
-        if count > 1 && *policy != Policy::KeepSiblings {
-            let why = format!(
-                "{key} has {count} siblings, but its bucket here would keep one; set allow_mult and not last_write_wins"
-            );
-            return (ImportOutcome::Refused(why), None);
-        }
-        let merged = held.siblings.merge(state, *policy).visible(*policy);
-        let total = merged.versions().len();
-        if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
-            let why = format!(
-                "{key} would have {total} siblings, and {SIBLINGS_MAX} are allowed; resolve them here"
-            );
-            return (ImportOutcome::Refused(why), None);
-        }
-        let survives =
-            state.versions().iter().any(|ours| merged.versions().iter().any(|it| it.dot == ours.dot));
-        match merged.is_found() {
-            false if undelete => (ImportOutcome::Undeleted, Some(state.undeleted(&held.context()))),
-            false => (ImportOutcome::Deleted, None),
-            true if !survives => (ImportOutcome::Outdated, None),
-            // An import that has failed may have left fewer than W copies.
-            true if merged.is_same_set(&held.siblings) => (ImportOutcome::Unchanged, Some(state.clone())),
-            true => (ImportOutcome::Imported, Some(state.clone())),
-        }
+/// Without `notfound_ok`, a get of a missing key could succeed before all homes have answered.
+fn all_homes() -> ReadOptions {
+    ReadOptions { r: Quorum::All, pr: Some(Quorum::All), notfound_ok: Some(true), ..ReadOptions::default() }
+}
+
+fn report(key: &Key, outcome: Outcome) -> ImportOutcome {
+    match outcome {
+        Outcome::Imported => ImportOutcome::Imported,
+        Outcome::Unchanged => ImportOutcome::Unchanged,
+        Outcome::Outdated => ImportOutcome::Outdated,
+        Outcome::Deleted => ImportOutcome::Deleted,
+        Outcome::Undeleted => ImportOutcome::Undeleted,
+        Outcome::Expired => ImportOutcome::Expired,
+        Outcome::SiblingsNotKept(count) => ImportOutcome::Refused(format!(
+            "{key} has {count} siblings, but its bucket here would keep one; set allow_mult and not last_write_wins"
+        )),
+        Outcome::TooManySiblings(total) => ImportOutcome::Refused(format!(
+            "{key} would have {total} siblings, and {SIBLINGS_MAX} are allowed; resolve them here"
+        )),
+        other => ImportOutcome::Refused(format!("{key}: {other:?}")),
     }
 }

@@ -1,0 +1,131 @@
+//! Decides what the import of an exported key writes. This module has no side effects.
+//!
+//! The versions of an export keep their dots. A dot contains the random id of its store, so those of another cluster are never
+//! mistaken for writes of this one. An import is therefore like a replica that returns: it replaces only what its writers had read.
+//!
+//! There is one exception. The homes of a key do not reap its tombstone at the same moment, so a home that has not answered may
+//! still have one, which would delete the imported versions. They get other dots then.
+
+#[cfg(test)]
+mod laws;
+mod renaming;
+
+use self::renaming::Renaming;
+use crate::boundary::Answer;
+use crate::time::WallTime;
+use crate::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
+
+/// What a node knows about a key before it reads it for an import ([`Status::import_target`](crate::Status::import_target)).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    pub(crate) policy: Policy,
+    /// The time by which gets let values expire.
+    pub(crate) now: WallTime,
+    /// The cluster's fence. Each member has raised it between a delete and the reaping of its tombstone.
+    pub(crate) fence: u64,
+    pub(crate) has_suspected_home: bool,
+}
+
+/// The homes that have answered the get before an import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Homes {
+    Majority,
+    All,
+}
+
+/// What becomes of a key that was deleted after its export.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Deletes {
+    Keep,
+    Undo,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Outcome {
+    Imported,
+    /// The cluster has these versions already.
+    Unchanged,
+    /// Later writes have replaced these versions, and stay.
+    Outdated,
+    Deleted,
+    Undeleted,
+    Expired,
+    /// The key is refused, because its bucket would keep only one of so many siblings.
+    SiblingsNotKept(usize),
+    /// The key is refused, because it would have so many siblings.
+    TooManySiblings(usize),
+}
+
+impl Target {
+    /// Returns the homes to ask first. If not all of them answer, a majority will do.
+    pub fn homes_to_read(&self) -> Homes {
+        if self.fence == 0 || self.has_suspected_home { Homes::Majority } else { Homes::All }
+    }
+
+    /// Decides on a key for which `homes` have answered `held`. The function also returns the state to write with
+    /// [`ClientOp::Merge`](crate::ClientOp::Merge).
+    pub fn decide(
+        &self,
+        exported: &Siblings,
+        (held, homes): (&Answer, Homes),
+        deletes: Deletes,
+    ) -> (Outcome, Option<Siblings>) {
+        let (count, known) = (exported.versions().len(), held.context());
+        if !exported.expired(self.now).is_found() {
+            return (Outcome::Expired, None);
+        }
+        if count > 1 && self.policy != Policy::KeepSiblings {
+            return (Outcome::SiblingsNotKept(count), None);
+        }
+        let earlier = Renaming::between(&exported.context(), &known);
+        let state = match earlier {
+            None | Some(Renaming::NONE) => exported.clone(),
+            Some(renaming) => self.with_times(&renaming.apply(exported), |it| time_among(it, &held.siblings)),
+        };
+        let merged = held.siblings.merge(&state, self.policy).expired(self.now).visible(self.policy);
+        let total = merged.versions().len();
+        if total > SIBLINGS_MAX.max(count).max(held.siblings.versions().len()) {
+            return (Outcome::TooManySiblings(total), None);
+        }
+        let is_exported = |version: &&Version| state.versions().iter().any(|it| it.dot == version.dot);
+        let survivors = || merged.versions().iter().filter(is_exported);
+        match merged.is_found() {
+            false if deletes == Deletes::Undo => (Outcome::Undeleted, Some(state.undeleted(&known))),
+            false => (Outcome::Deleted, None),
+            true if survivors().all(|it| it.value == Value::Tombstone) => {
+                (Outcome::Outdated, survivors().next().map(|_| state.clone()))
+            }
+            // An import that has failed may have left fewer than W copies.
+            true if merged.is_same_set(&held.siblings) => (Outcome::Unchanged, Some(state)),
+            // While the homes remember the history of the export, none has reaped it.
+            true if earlier.is_some() || homes == Homes::All || self.fence == 0 => {
+                (Outcome::Imported, Some(state))
+            }
+            true => {
+                let renamed = Renaming::unused(&state.context(), self.fence).apply(&state);
+                (Outcome::Imported, Some(self.with_times(&renamed, |it| it.written_at.max(self.now))))
+            }
+        }
+    }
+
+    /// Changes the times only where they decide which version wins.
+    fn with_times(&self, state: &Siblings, time: impl Fn(&Version) -> WallTime) -> Siblings {
+        if self.policy == Policy::KeepSiblings {
+            return state.clone();
+        }
+        let versions = state.versions().iter().map(|it| Version { written_at: time(it), ..it.clone() });
+        Siblings::from_versions(versions.collect())
+    }
+}
+
+/// An earlier import has given its own time to this version, or to one that it replaces.
+fn time_among(version: &Version, held: &Siblings) -> WallTime {
+    let times = held.versions().iter().filter_map(|it| match it.dot == version.dot {
+        true => Some(it.written_at),
+        false => version.past.contains(it.dot).then(|| WallTime(it.written_at.0.saturating_add(1))),
+    });
+    times.fold(version.written_at, WallTime::max)
+}

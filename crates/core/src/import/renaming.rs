@@ -1,0 +1,126 @@
+//! Gives the history of an exported key other actors, which no earlier tombstone knows.
+//!
+//! A renaming adds one number to the upper half of each actor's boot, which no store reaches by counting. So the actors keep their
+//! order, and the context of a key shows how it was renamed. Any later import of the same history is renamed alike, and then merges
+//! as usual: no sibling is doubled, and no counter counts twice.
+
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
+
+use crate::datatype::{
+    Counter, DataType, DeferredRemovals, DotSet, Entry, FieldValue, Flag, Map, Register, Set, State,
+};
+use crate::id::RequestId;
+use crate::version::{Actor, Context, Dot, Siblings, Value, Version, VersionVector};
+
+const BOOT_BITS: u32 = 32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Renaming(u64);
+
+impl Renaming {
+    pub const NONE: Self = Self(0);
+
+    /// Returns the latest renaming under which `held` knows the history of `exported`, if it knows any of it.
+    pub fn between(exported: &Context, held: &Context) -> Option<Self> {
+        let (exported, held) = (latest_renamings(exported), latest_renamings(held));
+        exported.iter().filter_map(|(actor, own)| Some(held.get(actor)?.saturating_sub(*own))).max().map(Self)
+    }
+
+    /// A tombstone that was reaped under `fence` knows only the renamings of lower fences. But an export can have those of
+    /// another cluster.
+    pub fn unused(exported: &Context, fence: u64) -> Self {
+        let mut renaming = Self(fence);
+        while writes(&exported.0).iter().any(|dot| exported.0.counter(renaming.actor(dot.actor)) > 0) {
+            renaming.0 = renaming.0.wrapping_add(1);
+        }
+        renaming
+    }
+
+    /// Each renamed version replaces its original, which a home may have from another import.
+    pub fn apply(self, state: &Siblings) -> Siblings {
+        let renamed = state.versions().iter().map(|version| {
+            let mut past = self.with_renamed(&version.past);
+            past.insert(version.dot);
+            let value = match &version.value {
+                Value::DataType(value) => Value::DataType(Arc::new(self.data_type(value))),
+                other => other.clone(),
+            };
+            // A tombstone also deletes the earlier attempts of a request, whatever their dots.
+            let request = RequestId(version.request.0.wrapping_add(u128::from(self.0) << 96));
+            Version { dot: self.dot(version.dot), past, request, value, ..version.clone() }
+        });
+        Siblings::from_versions(renamed.collect())
+    }
+
+    fn actor(self, actor: Actor) -> Actor {
+        Actor { boot: actor.boot.wrapping_add(self.0 << BOOT_BITS), ..actor }
+    }
+
+    fn dot(self, dot: Dot) -> Dot {
+        Dot { actor: self.actor(dot.actor), ..dot }
+    }
+
+    fn dots<T: FromIterator<Dot>>(self, dots: &[Dot]) -> T {
+        dots.iter().map(|dot| self.dot(*dot)).collect()
+    }
+
+    fn with_renamed(self, vector: &VersionVector) -> VersionVector {
+        let mut both: VersionVector = self.dots(writes(vector));
+        both.join(vector);
+        both
+    }
+
+    fn data_type(self, value: &DataType) -> DataType {
+        let state = match value.state() {
+            State::Counter(counter) => State::Counter(self.counter(counter)),
+            State::Set(set) => State::Set(self.set(set)),
+            State::Map(map) => State::Map(self.map(map)),
+            State::Hll(_) | State::GSet(_) => value.state().clone(),
+        };
+        let deferred = value.deferred().0.iter().map(|(dots, removals)| (self.dots(dots), removals.clone()));
+        DataType::from_parts(self.with_renamed(value.clock()), state, DeferredRemovals(deferred.collect()))
+    }
+
+    fn counter(self, Counter(counts): &Counter) -> Counter {
+        Counter(counts.iter().map(|(actor, count)| (self.actor(*actor), count.clone())).collect())
+    }
+
+    fn set(self, Set(elements): &Set) -> Set {
+        Set(elements.iter().map(|(element, it)| (element.clone(), self.dots::<DotSet>(it.dots()))).collect())
+    }
+
+    fn map(self, Map(fields): &Map) -> Map {
+        let entry =
+            |it: &Entry| Entry { presence: self.dots(it.presence.dots()), value: self.field(&it.value) };
+        Map(fields.iter().map(|(field, it)| (field.clone(), entry(it))).collect())
+    }
+
+    fn field(self, value: &FieldValue) -> FieldValue {
+        match value {
+            FieldValue::Counter(counter) => FieldValue::Counter(self.counter(counter)),
+            FieldValue::Register(Register(values)) => {
+                let values = values.iter().map(|(dot, value)| (self.dot(*dot), value.clone()));
+                FieldValue::Register(Register(values.collect()))
+            }
+            FieldValue::Map(map) => FieldValue::Map(self.map(map)),
+            FieldValue::Flag(Flag(enabled)) => FieldValue::Flag(Flag(self.dots(enabled.dots()))),
+            FieldValue::Set(set) => FieldValue::Set(self.set(set)),
+        }
+    }
+}
+
+/// Leaves out the attempt entries.
+fn writes(vector: &VersionVector) -> &[Dot] {
+    &vector.entries()[vector.attempt_entries().len()..]
+}
+
+/// The keys are the original actors.
+fn latest_renamings(context: &Context) -> BTreeMap<Actor, u64> {
+    let mut latest = BTreeMap::new();
+    // The entries are in order, so the latest renaming of an actor comes last.
+    for Dot { actor, .. } in writes(&context.0) {
+        latest.insert(Actor { boot: actor.boot % (1 << BOOT_BITS), ..*actor }, actor.boot >> BOOT_BITS);
+    }
+    latest
+}
