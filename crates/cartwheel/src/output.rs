@@ -23,11 +23,24 @@ static WRITE_ERROR: OnceLock<io::Error> = OnceLock::new();
 
 /// Prints a result. If that fails, [`unwritten_result`] returns the error at the end of the command.
 pub fn print_line(message: &impl Display) {
-    match writeln!(io::stdout().lock(), "{message}") {
+    match writeln!(io::stdout().lock(), "{}", as_text(message)) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => _ = WRITE_ERROR.set(error),
         // The reader may have closed the pipe (`| head`).
         _ => {}
     }
+}
+
+/// Escapes the control characters with which a name could steer a terminal. JSON and TOML keep their meaning, because they have
+/// the same escapes. Line feeds and tabs stay.
+pub fn as_text(message: &impl Display) -> String {
+    let mut text = String::new();
+    for letter in message.to_string().replace("\r\n", "\n").chars() {
+        match letter.is_control() && !matches!(letter, '\n' | '\t') {
+            true => text += &format!("\\u{:04x}", u32::from(letter)),
+            false => text.push(letter),
+        }
+    }
+    text
 }
 
 /// Returns an error if a part of the result could not be written, for example because the disk is full.
@@ -49,7 +62,7 @@ pub fn to_json(report: &impl Serialize) -> String {
 }
 
 pub fn report_bad_input(message: &impl Display) -> ExitCode {
-    let _ignored = writeln!(io::stderr().lock(), "cartwheel: {message}");
+    print_progress(&format_args!("cartwheel: {message}"));
     ExitCode::from(BAD_INPUT)
 }
 
@@ -78,7 +91,7 @@ pub fn counted(number: usize, noun: &str) -> String {
 }
 
 pub fn print_progress(message: &impl Display) {
-    let _ignored = writeln!(io::stderr().lock(), "{message}");
+    let _ignored = writeln!(io::stderr().lock(), "{}", as_text(message));
 }
 
 pub fn progress_bar(length: Option<u64>, template: &str) -> ProgressBar {
@@ -105,5 +118,12 @@ mod tests {
             assert_eq!(shlex::split(&line).expect("closed quotes"), ["serve", "--config", word], "{line}");
         }
         assert_eq!(shell_path(Path::new("-x")), "./-x");
+    }
+
+    #[test]
+    fn control_characters_are_escaped_and_json_keeps_its_meaning() {
+        let name = "ä\x1b[2J\u{9b}\r.\n";
+        assert_eq!(as_text(&name), "ä\\u001b[2J\\u009b\\u000d.\n");
+        assert_eq!(serde_json::from_str::<String>(&as_text(&to_json(&name))).expect("JSON"), name);
     }
 }

@@ -1,5 +1,7 @@
 use std::fmt;
 
+use crate::output::as_text;
+
 /// Columns of numbers are aligned to the right.
 pub struct Table {
     rows: Vec<Vec<String>>,
@@ -11,8 +13,9 @@ impl Table {
     }
 
     /// The row must have as many cells as the header.
-    pub fn push(&mut self, cells: Vec<String>) {
+    pub fn push(&mut self, mut cells: Vec<String>) {
         assert_eq!(cells.len(), self.rows[0].len());
+        cells.iter_mut().for_each(|cell| *cell = as_text(cell).replace('\n', "\\n"));
         self.rows.push(cells);
     }
 
