@@ -126,7 +126,7 @@ pub fn run(args: &Args) -> CommandResult {
     let Outcome { text, figure, failed_share } = measure(args)?;
     print_line(&text);
     if let Some(file) = &args.svg {
-        std::fs::write(file, figure.to_string()).map_err(|error| format!("{}: {error}", file.display()))?;
+        crate::files::write(file, &figure.to_string())?;
     }
     let (percent, allowed) = (failed_share * 100.0, args.allow_failed);
     if percent > allowed {

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
 use self::frame::{Cell, Column, Frame, Metadata};
-use crate::files::{cannot_write, directory, temporary_for};
+use crate::files::{Readers, behind_links, cannot_write, directory, temporary_for};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -70,7 +70,7 @@ impl TableFile {
         check(path, true)?;
         let format = Format::of(path)?;
         let create = || {
-            let file = temporary_for(path)?;
+            let file = temporary_for(&behind_links(path), Readers::Anyone)?;
             let out = file.as_file().try_clone()?;
             let writer = match format {
                 Format::Parquet => {
@@ -99,7 +99,8 @@ impl TableFile {
             Writer::Csv(writer) => writer.finish(),
         };
         written.and_then(|()| file.as_file().sync_all()).map_err(|error| cannot_write(&path, &error))?;
-        match if force { file.persist(&path) } else { file.persist_noclobber(&path) } {
+        let target = behind_links(&path);
+        match if force { file.persist(target) } else { file.persist_noclobber(target) } {
             Ok(_) => Ok(()),
             Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Err(already_exists(&path)),
             Err(failed) => Err(cannot_write(&path, &failed.error)),

@@ -1,34 +1,95 @@
 //! Writes files completely or not at all, where the file system allows this.
 
 use std::fs::{self, File, Metadata, Permissions};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, BufWriter, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use tempfile::NamedTempFile;
+use tempfile::{NamedTempFile, TempPath};
 
-/// The file is in the directory of `path`. When it is complete, [`NamedTempFile::persist`] moves it to `path`.
-pub fn temporary_for(path: &Path) -> io::Result<NamedTempFile> {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    tempfile::Builder::new()
-        .prefix(&format!(".{name}."))
-        .suffix(".part")
-        .permissions(Permissions::from_mode(0o666))
-        .tempfile_in(directory(path))
+/// The mode of a file, before the umask.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Readers {
+    Anyone = 0o666,
+    /// This is for files with users' values.
+    Owner = 0o600,
 }
 
-/// Creates a file for users' values, which only its owner can read. An old file is replaced if possible, because another
-/// account may have opened it already. Pipes and devices keep their mode.
-pub fn create_private(path: &Path) -> io::Result<File> {
-    if is_replaceable(path) {
-        _ = fs::remove_file(path);
+/// Takes the place of an earlier file only when it is complete. Files that cannot be replaced, such as pipes, are written in place.
+pub struct NewFile {
+    pub out: BufWriter<File>,
+    temporary: Option<TempPath>,
+    path: PathBuf,
+    readers: Readers,
+}
+
+impl NewFile {
+    pub fn create(path: &Path, readers: Readers) -> io::Result<Self> {
+        let path = behind_links(path);
+        match is_replaceable(&path).then(|| temporary_for(&path, readers).map(NamedTempFile::into_parts)) {
+            Some(Ok((file, temporary))) => {
+                Ok(Self { out: BufWriter::new(file), temporary: Some(temporary), path, readers })
+            }
+            Some(Err(error)) if !may_be_writable(&error) => Err(error),
+            _ => Self::in_place(path, readers),
+        }
     }
-    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(path)?;
+
+    pub fn in_place(path: PathBuf, readers: Readers) -> io::Result<Self> {
+        Ok(Self { out: BufWriter::new(open_in_place(&path, readers)?), temporary: None, path, readers })
+    }
+
+    pub fn finish(mut self) -> io::Result<()> {
+        self.out.flush()?;
+        match self.temporary.map_or(Ok(()), |temporary| temporary.persist(&self.path)) {
+            Err(failed) if may_be_writable(&failed.error) => {
+                io::copy(&mut File::open(&failed.path)?, &mut open_in_place(&self.path, self.readers)?)
+                    .map(drop)
+            }
+            persisted => Ok(persisted?),
+        }
+    }
+}
+
+/// For example, a file that is mounted into a container can be written, but not replaced.
+fn may_be_writable(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::ResourceBusy
+    )
+}
+
+/// Pipes and devices keep their mode.
+pub fn open_in_place(path: &Path, readers: Readers) -> io::Result<File> {
+    let file = File::options().write(true).create(true).truncate(false).mode(readers as u32).open(path)?;
     if file.metadata()?.is_file() {
-        file.set_permissions(Permissions::from_mode(0o600))?;
+        if readers == Readers::Owner {
+            file.set_permissions(Permissions::from_mode(readers as u32))?;
+        }
         file.set_len(0)?;
     }
     Ok(file)
+}
+
+/// The file is in the directory of `path`. When it is complete, [`NamedTempFile::persist`] moves it to `path`.
+pub fn temporary_for(path: &Path, readers: Readers) -> io::Result<NamedTempFile> {
+    const NAME_BYTES_MAX: usize = 200;
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    tempfile::Builder::new()
+        .prefix(&format!(".{}.", &name[..name.floor_char_boundary(NAME_BYTES_MAX)]))
+        .suffix(".part")
+        .permissions(Permissions::from_mode(readers as u32))
+        .tempfile_in(directory(path))
+}
+
+/// Follows symbolic links, even to a missing file. It stops at one that stands for an open file, such as `/dev/stdout`.
+pub fn behind_links(path: &Path) -> PathBuf {
+    const LINKS_MAX: usize = 40;
+    let follow = |link: &PathBuf| {
+        let (target, dir) = (fs::read_link(link).ok()?, directory(link).canonicalize().ok()?);
+        (!dir.starts_with("/proc") && dir != Path::new("/dev")).then(|| dir.join(target))
+    };
+    std::iter::successors(Some(path.to_owned()), follow).take(LINKS_MAX).last().unwrap_or_default()
 }
 
 /// Lets only their owner access all files that this process creates from now on. The library that writes the tables of the
@@ -54,21 +115,19 @@ pub fn prepare(path: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Writes a file, and creates its parent directories if necessary. If this process is killed meanwhile, the file is complete or
-/// unchanged. Files that cannot be replaced, such as pipes, are written in place.
+/// Writes a [`NewFile`], and creates its parent directories if necessary.
 pub fn write(path: &Path, text: &str) -> Result<(), String> {
-    let written = fs::create_dir_all(directory(path)).and_then(|()| {
-        if !is_replaceable(path) {
-            return fs::write(path, text);
-        }
-        replace(path, text).or_else(|error| match error.kind() {
-            // For example, a file that is mounted into a container can be written, but not replaced.
-            ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem | ErrorKind::ResourceBusy => {
-                fs::write(path, text)
-            }
-            _ => Err(error),
-        })
-    });
+    fs::create_dir_all(directory(path)).map_err(|error| cannot_write(path, &error))?;
+    fill(path, Readers::Anyone, |out| out.write_all(text.as_bytes()))
+}
+
+pub fn fill(
+    path: &Path,
+    readers: Readers,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), String> {
+    let written =
+        NewFile::create(path, readers).and_then(|mut file| write(&mut file.out).and_then(|()| file.finish()));
     written.map_err(|error| cannot_write(path, &error))
 }
 
@@ -93,7 +152,7 @@ pub fn check_plot(path: &Path) -> Result<(), String> {
     if !path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("svg")) {
         return Err(format!("--plot {}: the file extension is unknown; allowed: .svg", path.display()));
     }
-    let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path));
+    let created = fs::create_dir_all(directory(path)).and_then(|()| temporary_for(path, Readers::Anyone));
     let writable = if path.is_dir() { Err(ErrorKind::IsADirectory.into()) } else { created.map(drop) };
     writable.map_err(|error| cannot_write(path, &error))
 }
@@ -101,13 +160,6 @@ pub fn check_plot(path: &Path) -> Result<(), String> {
 pub fn write_plot(path: &Path, figure: &cartwheel_plot::Figure) -> Result<(), String> {
     write(path, &figure.to_string())?;
     crate::output::print_progress(&format!("plot          {}", path.display()));
-    Ok(())
-}
-
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let mut file = temporary_for(path)?;
-    file.write_all(text.as_bytes())?;
-    file.persist(path)?;
     Ok(())
 }
 
@@ -159,7 +211,7 @@ mod tests {
         std::os::unix::fs::symlink(&target, &link).unwrap();
         let reader = File::open(&old).unwrap();
         for path in [&old, &link, &new] {
-            create_private(path).unwrap().write_all(b"secret").unwrap();
+            fill(path, Readers::Owner, |out| out.write_all(b"secret")).unwrap();
             assert_eq!(fs::metadata(path).unwrap().permissions().mode() & 0o777, 0o600);
             assert_eq!(fs::read_to_string(path).unwrap(), "secret");
         }
@@ -176,6 +228,8 @@ mod tests {
         assert_eq!(io::read_to_string(reader).unwrap(), "old", "the old file was not touched");
         std::os::unix::fs::symlink(&old, &link).unwrap();
         write(&link, "through the link").unwrap();
+        fill(&link, Readers::Anyone, |_| Err(ErrorKind::StorageFull.into())).unwrap_err();
+        assert!(!is_replaceable(&behind_links(Path::new("/dev/stdout"))));
         assert_eq!(fs::read_to_string(&old).unwrap(), "through the link");
         prepare(&new).expect("it creates the folder");
         write(&new, "new").unwrap();

@@ -1,13 +1,12 @@
 //! Writes traces of runs, in formats for other tools.
 
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use cartwheel_sim::trace::{Format, Recording, SHIVIZ_PARSER, TraceWriter};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
-use crate::files::{cannot_write, create_private};
+use crate::files::{NewFile, Readers, cannot_write, fill};
 use crate::output::print_progress;
 
 #[derive(clap::Args, Clone, Debug, Default)]
@@ -41,21 +40,22 @@ impl TraceArgs {
 
 impl<'a> Trace<'a> {
     pub fn write(&self, recording: &Recording) -> Result<(), String> {
-        self.create()?.write_whole(recording)
+        self.begin(NewFile::create(self.path, Readers::Anyone))?.write_whole(recording)
     }
 
     /// Writes the trace of real nodes, which has users' values.
     pub fn write_private(&self, recording: &Recording) -> Result<(), String> {
-        self.begin(create_private(self.path))?.write_whole(recording)
+        self.begin(NewFile::create(self.path, Readers::Owner))?.write_whole(recording)
     }
 
+    /// The file can be read while the run goes on, and after it was interrupted.
     pub fn create(self) -> Result<TraceFile<'a>, String> {
-        self.begin(File::create(self.path))
+        self.begin(NewFile::in_place(self.path.into(), Readers::Anyone))
     }
 
-    fn begin(self, file: io::Result<File>) -> Result<TraceFile<'a>, String> {
+    fn begin(self, file: io::Result<NewFile>) -> Result<TraceFile<'a>, String> {
         let file = file.map_err(|error| cannot_write(self.path, &error))?;
-        Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), out: BufWriter::new(file) })
+        Ok(TraceFile { trace: self, writer: TraceWriter::new(self.format), file })
     }
 }
 
@@ -63,12 +63,12 @@ impl<'a> Trace<'a> {
 pub struct TraceFile<'a> {
     trace: Trace<'a>,
     writer: TraceWriter,
-    out: BufWriter<File>,
+    file: NewFile,
 }
 
 impl TraceFile<'_> {
     pub fn write(&mut self, part: &Recording) -> Result<(), String> {
-        self.writer.write(part, &mut self.out).map_err(|error| cannot_write(self.trace.path, &error))
+        self.writer.write(part, &mut self.file.out).map_err(|error| cannot_write(self.trace.path, &error))
     }
 
     fn write_whole(mut self, recording: &Recording) -> Result<(), String> {
@@ -79,8 +79,8 @@ impl TraceFile<'_> {
     pub fn finish(mut self) -> Result<(), String> {
         let Trace { path, format } = self.trace;
         self.writer
-            .finish(&mut self.out)
-            .and_then(|()| self.out.flush())
+            .finish(&mut self.file.out)
+            .and_then(|()| self.file.finish())
             .map_err(|error| cannot_write(path, &error))?;
         let hint = match format {
             Format::JsonLines => String::new(),
@@ -93,7 +93,7 @@ impl TraceFile<'_> {
 }
 
 pub fn write_file(path: &Path, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) -> Result<(), String> {
-    fill(path, File::create(path), write)
+    fill(path, Readers::Anyone, write)
 }
 
 /// Writes a file that has users' values.
@@ -101,20 +101,7 @@ pub fn write_private_file(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
 ) -> Result<(), String> {
-    fill(path, create_private(path), write)
-}
-
-fn fill(
-    path: &Path,
-    file: io::Result<File>,
-    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
-) -> Result<(), String> {
-    let written = file.and_then(|file| {
-        let mut out = BufWriter::new(file);
-        write(&mut out)?;
-        out.flush()
-    });
-    written.map_err(|error| cannot_write(path, &error))
+    fill(path, Readers::Owner, write)
 }
 
 fn formats() -> impl TypedValueParser<Value = Format> {

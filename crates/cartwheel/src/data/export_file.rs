@@ -1,10 +1,9 @@
 //! Writes and reads the file of an export, line by line. Each line is a JSON object:
 //! the header, then the properties, then the keys, and at last the number of keys.
 
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use cartwheel_node::data::{KeyLine, LINE_BYTES_MAX, PropsLine};
@@ -12,11 +11,12 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tempfile::TempPath;
 
-use crate::files::{cannot_write, directory, is_replaceable};
+use crate::files::{
+    Readers, behind_links, cannot_write, directory, is_replaceable, open_in_place, temporary_for,
+};
 
 const FORMAT: u64 = 1;
 const HEADER_BYTES_MAX: usize = 64 << 10;
-const OWNER_ONLY: u32 = 0o600;
 
 pub fn is_standard_stream(path: &Path) -> bool {
     path.as_os_str() == "-"
@@ -40,16 +40,11 @@ impl Writer {
         if is_standard_stream(path) {
             return Ok((io::stdout().as_fd().try_clone_to_owned()?.into(), None));
         }
-        if !is_replaceable(path) {
-            let file = File::options().write(true).create(true).truncate(true).mode(OWNER_ONLY).open(path)?;
-            if file.metadata()?.is_file() {
-                file.set_permissions(Permissions::from_mode(OWNER_ONLY))?;
-            }
-            return Ok((file, None));
+        let path = behind_links(path);
+        if !is_replaceable(&path) {
+            return Ok((open_in_place(&path, Readers::Owner)?, None));
         }
-        let mut builder = tempfile::Builder::new();
-        builder.prefix(".export.").suffix(".part").permissions(Permissions::from_mode(OWNER_ONLY));
-        let (file, temporary) = builder.tempfile_in(directory(path))?.into_parts();
+        let (file, temporary) = temporary_for(&path, Readers::Owner)?.into_parts();
         Ok((file, Some(temporary)))
     }
 
@@ -75,8 +70,9 @@ impl Writer {
         let saved = self.out.flush().and_then(|()| {
             let Some(temporary) = self.temporary else { return Ok(()) };
             self.out.get_ref().sync_all()?;
-            temporary.persist(&self.path)?;
-            File::open(directory(&self.path))?.sync_all()
+            let path = behind_links(&self.path);
+            temporary.persist(&path)?;
+            File::open(directory(&path))?.sync_all()
         });
         saved.map(|()| self.bytes).map_err(|error| cannot_write(&self.path, &error))
     }
