@@ -20,6 +20,8 @@ pub use versions::{Version, versions};
 
 /// A node takes a value with 1,000 headers, and adds some of its own when it returns it.
 const HEADERS_MAX: usize = 1_100;
+/// Over protocol buffers, the metadata can be as large as a value.
+const HEAD_BYTES_MAX: usize = 1 << 30;
 
 /// Can send several requests to a node, one after the other.
 pub struct Connection(SendRequest<Full<Bytes>>);
@@ -36,7 +38,10 @@ pub enum Error {
 
 impl Connection {
     pub async fn new(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Result<Self, Error> {
-        let handshake = http1::Builder::new().max_headers(HEADERS_MAX).handshake(TokioIo::new(stream));
+        let handshake = http1::Builder::new()
+            .max_headers(HEADERS_MAX)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .handshake(TokioIo::new(stream));
         let (sender, connection) = handshake.await.map_err(Error::NoResponse)?;
         // The task ends with the connection. If it fails, the request fails too.
         tokio::spawn(connection);

@@ -131,5 +131,6 @@ fn version_json(version: &Version) -> Value {
         "expires": header(headers, "x-cartwheel-expires"),
         "meta": with_prefix("x-riak-meta-"),
         "indexes": with_prefix("x-riak-index-"),
+        "omitted": header(headers, "x-cartwheel-omitted").and_then(|count| count.parse::<u64>().ok()),
     })
 }

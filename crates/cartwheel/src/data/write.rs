@@ -33,7 +33,7 @@ pub struct PutArgs {
     #[arg(long, value_name = "TYPE", value_parser = header_value)]
     content_type: Option<String>,
     /// An index entry, such as owner_bin=alice or age_int=7. This can be repeated.
-    #[arg(long, value_name = "NAME=TERM", value_parser = pair)]
+    #[arg(long, value_name = "NAME=TERM", value_parser = index_entry)]
     index: Vec<(String, String)>,
     /// A field of metadata. This can be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
@@ -75,6 +75,16 @@ fn pair(text: &str) -> Result<(String, String), &'static str> {
     let (name, value) = text.split_once('=').ok_or("an = must follow the name")?;
     HeaderName::try_from(name).map_err(|_| "the name must be allowed in an HTTP header")?;
     Ok((name.to_owned(), header_value(value)?))
+}
+
+fn index_entry(text: &str) -> Result<(String, String), &'static str> {
+    let (name, term) = pair(text)?;
+    if term.contains(", ") || term.contains(",\t") || term.trim_ascii() != term {
+        return Err(
+            "HTTP cannot store a term with a space after a comma or at its ends; for several terms, repeat --index",
+        );
+    }
+    Ok((name, term))
 }
 
 impl PutArgs {

@@ -14,6 +14,9 @@ use super::response::{self, Response, set, with};
 use crate::content::{Content, ContentError};
 use crate::{datatype, vtag};
 
+/// A request can have no more header fields either. Protocol buffers can store more, but few HTTP clients could read them.
+const CUSTOM_HEADERS_MAX: usize = 1_000;
+
 pub(super) struct RenderedVersion {
     pub vtag: String,
     pub modified: SystemTime,
@@ -59,16 +62,22 @@ impl RenderedVersion {
     pub fn custom_headers(&self) -> Vec<(String, Vec<u8>)> {
         let named = |prefix: &str, key: &[u8]| format!("{prefix}{}", String::from_utf8_lossy(key));
         let mut headers: Vec<(String, Vec<u8>)> = Vec::new();
-        for pair in &self.content.usermeta {
+        for pair in self.content.usermeta.iter().take(CUSTOM_HEADERS_MAX) {
             headers.push((named(META_PREFIX, &pair.key), pair.value.clone().unwrap_or_default().to_vec()));
         }
         let metas = headers.len();
+        let mut omitted = self.content.usermeta.len() - metas;
         for pair in &self.content.indexes {
             let (name, value) = (named(INDEX_PREFIX, &pair.key), pair.value.clone().unwrap_or_default());
+            let is_full = headers.len() == CUSTOM_HEADERS_MAX;
             match headers[metas..].iter_mut().find(|(have, _)| *have == name) {
                 Some((_, values)) => values.extend([b", ".as_slice(), &value].concat()),
+                None if is_full => omitted += 1,
                 None => headers.push((name, value.to_vec())),
             }
+        }
+        if omitted > 0 {
+            headers.push(("x-cartwheel-omitted".to_owned(), omitted.to_string().into_bytes()));
         }
         let date = |time| ("x-cartwheel-expires".to_owned(), httpdate::fmt_http_date(time).into_bytes());
         headers.extend(self.expires.map(date));
