@@ -293,9 +293,10 @@ async fn survey(client: &Client) -> Result<Survey, String> {
     for (index, member) in present.enumerate() {
         let http = if client.uses_tls { member.https.clone() } else { member.http.clone() };
         let (name, other_node) = (member.name.clone(), http.as_deref().map(|http| client.other_node(http)));
+        let own_cluster = (cluster.cluster.clone(), cluster.identity.clone());
         requests.spawn(async move {
             let report = match other_node {
-                Some(Ok(client)) => client.get::<Report>("/cartwheel/status").await,
+                Some(Ok(client)) => status_within(&client, own_cluster).await,
                 _ => Err("it has not announced a usable HTTP address".to_owned()),
             };
             // For example, 127.0.0.1 leads to another node on every machine.
@@ -310,4 +311,13 @@ async fn survey(client: &Client) -> Result<Survey, String> {
     let mut nodes = requests.join_all().await;
     nodes.sort_by_key(|(index, _)| *index);
     Ok(Survey { cluster, nodes: nodes.into_iter().map(|(_, node)| node).collect() })
+}
+
+/// Refuses a node of another cluster, which may have the address and the name of a member.
+async fn status_within(node: &Client, (name, identity): (String, Option<String>)) -> Result<Report, String> {
+    let theirs = node.cluster().await?;
+    if theirs.cluster != name || identity.zip(theirs.identity).is_some_and(|(ours, theirs)| ours != theirs) {
+        return Err(format!("its address leads to another cluster, named {}", theirs.cluster));
+    }
+    node.get("/cartwheel/status").await
 }

@@ -20,6 +20,7 @@ use crate::database::{Builder, EngineError, Gaps, KEYSPACES, Keyspace};
 use crate::disk_space;
 use crate::engine::{self, Engine};
 use crate::file_system::{copy_file, parent_of, remove_directory, sync_directory, with_suffix};
+use crate::identity::Identity;
 use crate::permissions::create_private_directory;
 use crate::sync::lock;
 
@@ -40,8 +41,9 @@ pub struct Backup {
 /// After each of these errors, the incomplete copy has been removed.
 #[derive(Debug, Error)]
 pub enum BackupError {
+    /// `is_own` is true if the path is a backup of this node.
     #[error("{} is there already", path.display())]
-    Exists { path: PathBuf },
+    Exists { path: PathBuf, is_own: bool },
     /// The path ends in `.partial`. This suffix is reserved for incomplete backups, which the next backup deletes.
     #[error("{} ends in {PARTIAL}, as backups that are not complete do", path.display())]
     Name { path: PathBuf },
@@ -67,7 +69,9 @@ impl Engine {
             return Err(BackupError::Name { path: to.to_owned() });
         }
         if to.exists() {
-            return Err(BackupError::Exists { path: to.to_owned() });
+            let owner = |dir| Identity::read(dir).ok().flatten().map(|(owner, _)| owner);
+            let is_own = owner(to).is_some_and(|found| Some(found) == owner(self.data_directory()));
+            return Err(BackupError::Exists { path: to.to_owned(), is_own });
         }
         let partial = with_suffix(to, PARTIAL);
         let copied = self.copy_via(&partial, to);
@@ -150,7 +154,6 @@ mod tests {
     use tempfile::TempDir;
 
     use super::*;
-    use crate::identity::Identity;
     use crate::open::Store;
 
     #[test]

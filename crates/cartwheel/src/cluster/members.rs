@@ -21,6 +21,8 @@ struct NodeBackup {
     node: String,
     backup: Option<BackupReport>,
     error: Option<String>,
+    /// The node had a backup of this name already.
+    kept: bool,
 }
 
 /// Returns the nodes that may hold data.
@@ -39,9 +41,16 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
         let other_node = silent.map_or_else(|| client.other_node(&http.unwrap_or_default()), Err);
         let request = BackupRequest { name: name.to_owned() };
         running.spawn(async move {
-            let result =
-                async { other_node?.post::<BackupReport>("/cartwheel/backup", &request).await }.await;
-            NodeBackup { node, error: result.as_ref().err().cloned(), backup: result.ok() }
+            let result = async {
+                other_node?.post::<Option<BackupReport>>("/cartwheel/backup?keep=true", &request).await
+            }
+            .await;
+            NodeBackup {
+                node,
+                kept: result == Ok(None),
+                error: result.as_ref().err().cloned(),
+                backup: result.ok().flatten(),
+            }
         });
     }
     let (bar, mut all) = (spinner("{pos} of {len} members have finished"), Vec::new());
@@ -52,18 +61,30 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     }
     bar.finish_and_clear();
     all.sort_by(|a, b| a.node.cmp(&b.node));
-    let line = |NodeBackup { node, backup, error }: &NodeBackup| match backup {
+    let line = |NodeBackup { node, backup, error, kept }: &NodeBackup| match backup {
         Some(BackupReport { path, records, bytes }) => {
             format!("{node}: copied {records} keys, {bytes} bytes, to {path} on its machine")
         }
+        None if *kept => format!("{node}: keeps the backup {name} that it has made before"),
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),
     };
     print_line(&if json { to_json(&all) } else { all.iter().map(line).collect::<Vec<_>>().join("\n") });
-    let failed: Vec<&str> = all.iter().filter(|it| it.backup.is_none()).map(|it| it.node.as_str()).collect();
+    let failed: Vec<&str> = all.iter().filter(|it| it.error.is_some()).map(|it| it.node.as_str()).collect();
+    if all.iter().all(|it| it.kept) {
+        return Err(format!("the backup {name} is there already; choose another name"));
+    }
     if failed.is_empty() {
+        if all.iter().any(|it| it.kept) {
+            print_progress(
+                &"cartwheel: warning: some backups are older; keys that were deleted since may return after a restore",
+            );
+        }
         return Ok(ExitCode::SUCCESS);
     }
-    Ok(report_failure(&format!("the backup is not complete: it lacks {}", failed.join(", "))))
+    Ok(report_failure(&format!(
+        "the backup is not complete: it lacks {}; the same command adds what is missing",
+        failed.join(", ")
+    )))
 }
 
 /// Returns the reasons why a listing may miss acknowledged keys now: it asks one home of each key, and that one may be behind.

@@ -108,7 +108,7 @@ impl ClientApi {
             ("POST", "cluster/cancel") => {
                 json(&self.change(OperatorOp::Cancel(parse(bodies, head, body).await?)).await?)
             }
-            ("POST", "backup") => self.back_up(parse(bodies, head, body).await?).await,
+            ("POST", "backup") => self.back_up(parse(bodies, head, body).await?, head.uri.query()).await,
             ("POST", "scrub") => begun(self.inspector.scrub()),
             ("POST", "compact") => begun(self.inspector.compact()),
             ("GET", "types") => json(&self.send_request(NodeRequest::Types).await?),
@@ -145,7 +145,11 @@ impl ClientApi {
         ))
     }
 
-    async fn back_up(&self, BackupRequest { name }: BackupRequest) -> Result<Response, AdminError> {
+    async fn back_up(
+        &self,
+        BackupRequest { name }: BackupRequest,
+        query: Option<&str>,
+    ) -> Result<Response, AdminError> {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
         if name.is_empty() || name.len() > 128 || name.starts_with('.') || !name.bytes().all(is_plain) {
             let message = format!(
@@ -168,6 +172,7 @@ impl ClientApi {
                 json(&BackupReport { path, records, bytes })
             }
             Ok(Err(error @ BackupError::Name { .. })) => Err(AdminError::new("invalid", error.to_string())),
+            Ok(Err(BackupError::Exists { is_own: true, .. })) if query == Some("keep=true") => json(&()),
             Ok(Err(error @ BackupError::Exists { .. })) => Err(AdminError::new("exists", error.to_string())),
             Ok(Err(error)) => {
                 let hint = if is_refused(&error) {
