@@ -5,6 +5,7 @@ mod export;
 mod export_file;
 mod get;
 mod import;
+mod names;
 mod object;
 mod pages;
 mod write;
@@ -94,7 +95,7 @@ pub fn run(command: Command) -> CommandResult {
             run_command(bucket::run(&client, own, json))
         }
         Command::Export(Args { own, json, access }) => {
-            run_command(export::run(&access.client()?, &own, export_file::Writer::create(&own.file)?, json))
+            run_command(export::run(&access.client()?, export_file::Writer::create(&own.file)?, own, json))
         }
         Command::Import(Args { own, json, access }) => {
             run_command(import::run(&access.client()?, &own, export_file::Reader::open(&own.file)?, json))

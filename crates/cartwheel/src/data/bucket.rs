@@ -9,6 +9,7 @@ use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
 
+use super::names::{no_keys, split_printed};
 use super::object::bucket_path;
 use super::pages::Pages;
 use super::{TypeArg, bucket_name, name};
@@ -68,6 +69,15 @@ enum ListForm {
 }
 
 impl BucketArgs {
+    async fn split_printed(&self, client: &Client) -> Option<Self> {
+        let (bucket_type, bucket) = split_printed(client, &self.of_type.bucket_type, &self.bucket).await?;
+        Some(Self { bucket, of_type: TypeArg { bucket_type } })
+    }
+
+    fn warn_of_no_keys(&self) {
+        print_progress(&format!("cartwheel: warning: {}", no_keys(&self.of_type.bucket_type, &self.bucket)));
+    }
+
     fn request(&self) -> PageRequest {
         PageRequest::first(self.of_type.bucket_type.clone(), Some(self.bucket.clone()))
     }
@@ -100,16 +110,23 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
         (_, true) => ListForm::Null,
         _ => ListForm::Lines,
     };
-    list(Pages::new(client, "keys", PageRequest { prefix: args.prefix, ..args.target.request() }), form).await
+    let target = args.target.split_printed(client).await.unwrap_or(args.target);
+    let request = PageRequest { prefix: args.prefix.clone(), ..target.request() };
+    if list(Pages::new(client, "keys", request), form).await? == 0 && args.prefix.is_none() {
+        target.warn_of_no_keys();
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode, String> {
     let (target, size, warnings, text) = match command {
         Command::List(TypeArg { bucket_type }) => {
             let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
-            return list(pages, if json { ListForm::Json } else { ListForm::Lines }).await;
+            list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
+            return Ok(ExitCode::SUCCESS);
         }
         Command::Size(target) => {
+            let target = target.split_printed(client).await.unwrap_or(target);
             let mut size = BucketSize::default();
             add_pages(Pages::new(client, "size", target.request()), "counted", &mut size).await?;
             let BucketSize { keys, keys_with_siblings, bytes } = size;
@@ -121,6 +138,14 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             (target, size, None, text)
         }
         Command::Delete { target, .. } => {
+            // Otherwise the repetition of a command could delete a second bucket.
+            if let Some(BucketArgs { bucket, of_type: TypeArg { bucket_type } }) =
+                target.split_printed(client).await
+            {
+                return Err(format!(
+                    "nothing was deleted; name this bucket as {bucket} with --type {bucket_type}"
+                ));
+            }
             let warnings = members::doubts_about_listings(client).await;
             let size = delete(client, &target).await?;
             let (name, keys) = (target.name(), counted(size.keys as usize, "key"));
@@ -129,6 +154,9 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
             (target, size, Some(warnings), text)
         }
     };
+    if size.keys == 0 {
+        target.warn_of_no_keys();
+    }
     let mut report = json!(size);
     report["type"] = json!(target.of_type.bucket_type);
     report["bucket"] = json!(target.bucket);
@@ -166,8 +194,8 @@ async fn add_pages(mut pages: Pages<'_>, verb: &str, size: &mut BucketSize) -> R
     Ok(())
 }
 
-/// After a failure, the JSON has no end, so that no program takes it for the whole list.
-async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<ExitCode, String> {
+/// Returns the number of names. After a failure, the JSON has no end, so that no program takes it for the whole list.
+async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<u64, String> {
     let bar =
         if io::stdout().is_terminal() { ProgressBar::hidden() } else { spinner("{human_pos} names listed") };
     let mut count = 0;
@@ -178,7 +206,7 @@ async fn list(mut pages: Pages<'_>, form: ListForm) -> Result<ExitCode, String> 
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                 return Err(format!("cannot write the list: {error}"));
             }
-            _ => return Ok(ExitCode::SUCCESS),
+            _ => return Ok(count),
         }
     }
 }

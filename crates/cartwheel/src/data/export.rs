@@ -8,6 +8,7 @@ use indicatif::HumanBytes;
 use serde::Serialize;
 
 use super::export_file::{Writer, is_standard_stream};
+use super::names::{no_keys, split_printed};
 use super::pages::Pages;
 use super::{bucket_name, name};
 use crate::cluster::client::Client;
@@ -20,7 +21,7 @@ use crate::signals::stop_signal;
 pub struct Args {
     /// The file to write, or `-` for standard output. Only you can read it.
     pub file: PathBuf,
-    /// Export only this bucket.
+    /// Export only this bucket: BUCKET or TYPE/BUCKET. It must have keys or properties.
     #[arg(long, short, value_parser = name())]
     bucket: Option<UserBytes>,
     /// The type of that bucket. Without --bucket, export only the buckets of this type.
@@ -40,17 +41,17 @@ struct Exported {
     warnings: Vec<String>,
 }
 
-pub async fn run(client: &Client, args: &Args, file: Writer, json: bool) -> Result<ExitCode, String> {
+pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> Result<ExitCode, String> {
     let exported = if file.is_temporary() {
         // A signal would otherwise leave a hidden file with the values of clients.
         let stop = stop_signal().map_err(|error| error.to_string())?;
         let exported = tokio::select! {
-            exported = export(client, args, file) => exported,
+            exported = export(client, &mut args, file) => exported,
             () = stop => Err("interrupted".to_owned()),
         };
         exported.map_err(|why| format!("{why}; {} was not written", args.file.display()))?
     } else {
-        export(client, args, file).await?
+        export(client, &mut args, file).await?
     };
     members::warn_of_missed_keys(&exported.warnings);
     let Exported { keys, buckets, types, bytes, .. } = exported;
@@ -67,7 +68,12 @@ pub async fn run(client: &Client, args: &Args, file: Writer, json: bool) -> Resu
     Ok(ExitCode::SUCCESS)
 }
 
-async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Exported, String> {
+async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Exported, String> {
+    if let (None, Some(name)) = (&args.bucket_type, &args.bucket)
+        && let Some(parts) = split_printed(client, &UserBytes::default_type(), name).await
+    {
+        (args.bucket_type, args.bucket) = Some(parts).unzip();
+    }
     let only_type =
         args.bucket_type.clone().or_else(|| args.bucket.as_ref().map(|_| UserBytes::default_type()));
     let mut props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
@@ -79,6 +85,7 @@ async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Export
     file.begin(&client.cluster().await?.cluster)?;
     props.iter().try_for_each(|line| file.write(line))?;
     let types = props.iter().filter(|line| line.bucket.is_none()).count();
+    let needs_keys = args.bucket.is_some() && props.len() == types;
     let mut exported = Exported { types, warnings, ..Exported::default() };
     let active = props.into_iter().filter(|line| line.active == Some(true)).map(|line| line.bucket_type);
     let all_types = || std::iter::once(UserBytes::default_type()).chain(active).collect();
@@ -91,13 +98,19 @@ async fn export(client: &Client, args: &Args, mut file: Writer) -> Result<Export
         {
             for bucket in names {
                 let (name, keys_before) = (bucket_name(&bucket_type, &bucket), exported.keys);
-                let mut pages =
-                    Pages::new(client, "export", PageRequest::first(bucket_type.clone(), Some(bucket)));
+                let mut pages = Pages::new(
+                    client,
+                    "export",
+                    PageRequest::first(bucket_type.clone(), Some(bucket.clone())),
+                );
                 while let Some(lines) = pages.next::<Vec<KeyLine>>().await? {
                     lines.iter().try_for_each(|line| file.write(line))?;
                     exported.keys += lines.len() as u64;
                     bar.set_position(exported.keys);
                     bar.set_message(format!(", {}, at {name}", HumanBytes(file.bytes)));
+                }
+                if needs_keys && exported.keys == 0 {
+                    return Err(no_keys(&bucket_type, &bucket));
                 }
                 exported.buckets += usize::from(exported.keys > keys_before);
             }

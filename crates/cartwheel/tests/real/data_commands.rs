@@ -6,10 +6,13 @@ use std::net::TcpListener;
 use std::os::unix::ffi::OsStrExt;
 use std::process::{Command, Output};
 
+use cartwheel_riak::content::Pair;
+use cartwheel_riak::pb::message::RpbPutResp;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Node, cartwheel, wait_until};
 use crate::http::{self, send};
+use crate::pb;
 
 pub const JSON: (&str, &str) = ("Content-Type", "application/json");
 
@@ -153,6 +156,55 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
     cluster.nodes[2].kill();
     assert!(run(&cluster.nodes[0], &["cluster", "backup", "tuesday", "--all"], 1).1.contains("it lacks n3"));
     assert!(cluster.nodes[1].backup("tuesday").is_dir());
+
+    let other_dir = tempfile::tempdir().expect("a directory");
+    let mut stranger = Node::new(&other_dir, "n3");
+    stranger.http = cluster.http(2);
+    stranger.configure("other", &[("n3", stranger.peer)]);
+    stranger.start();
+    let again = ["cluster", "backup", "tuesday", "--all"];
+    assert!(run(&cluster.nodes[0], &again, 1).0.contains("leads to another cluster"));
+    stranger.kill();
+
+    cluster.nodes[2].start();
+    wait_until("a repetition completes the backup", || {
+        command_at(&cluster.nodes[0], &again).output().expect("the binary").status.success()
+    });
+    assert!(cluster.nodes[2].backup("tuesday").is_dir());
+    assert!(run(&cluster.nodes[0], &again, 1).1.contains("is there already"));
+}
+
+#[test]
+fn a_bucket_is_found_by_its_printed_name_and_an_unknown_one_replaces_no_export() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let [file, link] = ["file", "link"].map(|name| cluster.dir.path().join(name));
+    std::os::unix::fs::symlink("file", &link).expect("linked");
+    let link = link.to_str().expect("text");
+    create_type(&cluster, "app", &json!({}));
+    run(node, &["put", "-t", "app", "orders", "o1", "v"], 0);
+    assert_eq!(run_json(node, &["export", link, "--bucket", "app/orders"], 0)["keys"], 1);
+    assert!(run(node, &["export", link, "--bucket", "orders"], 1).1.contains("no bucket orders"));
+    assert!(std::fs::read_to_string(file).expect("exported").contains("\"o1\""));
+    assert!(run(node, &["keys", "orders"], 0).1.contains("no bucket orders"));
+    run(node, &["bucket", "delete", "app/orders", "--yes"], 1);
+    assert_eq!(run(node, &["keys", "app/orders"], 0).0, "o1\n");
+    run(node, &["put", "app/orders", "untyped", "v"], 0);
+    assert_eq!(run(node, &["keys", "app/orders"], 0).0, "untyped\n");
+    assert!(!run(node, &["import", "\x1b[31m"], 2).1.contains('\x1b'));
+}
+
+#[test]
+fn metadata_that_does_not_fit_into_http_is_refused_or_counted() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (node, address) = pb::single_node(&dir, "");
+    run(&node, &["put", "b", "k", "v", "--index", "city_bin=Paris, Texas"], 2);
+    let mut put = pb::put("b", "k", "milk");
+    put.content.usermeta = (0..25_000).map(|it| Pair::new(format!("m{it}").as_bytes(), b"v")).collect();
+    put.content.usermeta[0] = Pair::new(b"long", &vec![b'v'; 1 << 20]);
+    pb::Client::connect(address).ask::<RpbPutResp>(&put).expect("stored");
+    let read = run_json(&node, &["get", "b", "k"], 0)["values"][0].take();
+    assert_eq!((&read["value"], &read["omitted"]), (&json!("milk"), &json!(24_000)));
 }
 
 /// Without a context, a delete that reaches its node late would remove later writes.
