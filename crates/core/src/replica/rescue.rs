@@ -10,6 +10,7 @@
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use crate::cx::Cx;
 use crate::id::{NodeId, OpId, StoreId};
@@ -117,7 +118,8 @@ impl Rescue {
         let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
         let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
         for (key, siblings) in records {
-            let siblings = new_versions(&siblings, cx.env.boot.store, order.first_boot);
+            let siblings =
+                new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number));
             if siblings.is_empty() {
                 continue;
             }
@@ -184,10 +186,10 @@ impl RescueOrder {
     }
 }
 
-/// Returns the versions that `store` has created since `first_boot`. If another node has written on top of one, the function
+/// Returns the versions that `store` has created in `boots`. If another node has written on top of one, the function
 /// returns all versions, because a state must stay closed. That node has then got the whole state anyway.
-fn new_versions(siblings: &Siblings, store: StoreId, first_boot: u64) -> Siblings {
-    let is_new = |dot: &Dot| dot.actor.store == store && dot.actor.boot >= first_boot;
+fn new_versions(siblings: &Siblings, store: StoreId, boots: &RangeInclusive<u64>) -> Siblings {
+    let is_new = |dot: &Dot| dot.actor.store == store && boots.contains(&dot.actor.boot);
     let (new, others): (Vec<&Version>, Vec<&Version>) =
         siblings.versions().iter().partition(|version| is_new(&version.dot));
     if !new.is_empty() && others.iter().any(|version| version.past.entries().iter().any(is_new)) {
