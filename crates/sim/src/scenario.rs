@@ -32,7 +32,7 @@ pub use counter::Counter;
 pub use expect::ExpectSpec;
 pub use expiry::ExpirySpec;
 pub use faults::{DiskDamage, Fault, Stall, Trigger, TypeStep};
-pub use file::{FurtherClusterKeys, FurtherKeys, ScenarioFile};
+pub use file::{FurtherClusterKeys, FurtherKeys, FurtherWorkloadKeys, ScenarioFile};
 pub(crate) use first_ring::share;
 pub use latency::Latency;
 pub use nemesis::{FaultKind, NemesisSpec};

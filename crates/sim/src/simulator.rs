@@ -113,6 +113,7 @@ impl<'a> Simulator<'a> {
         let streams = Streams::new(seed);
         let nodes = Nodes::new(scenario, further, streams);
         let mut clients = Clients::of(scenario, streams);
+        clients.conditional_every = further.workload.conditional_every.unwrap_or(0);
         clients.forgets_visits = observers.on_explicit_scenario.is_none();
         Self {
             scenario,

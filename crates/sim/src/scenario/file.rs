@@ -26,6 +26,16 @@ pub struct ScenarioFile {
 pub struct FurtherKeys {
     /// These settings apply to all nodes.
     pub cluster: FurtherClusterKeys,
+    /// These settings apply to every kind of workload.
+    pub workload: FurtherWorkloadKeys,
+}
+
+/// The further keys of the section `[workload]`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FurtherWorkloadKeys {
+    /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
+    pub conditional_every: Option<u32>,
 }
 
 /// The further keys of the section `[cluster]`.
@@ -54,6 +64,7 @@ impl FurtherKeys {
         ("cluster", "tombstone_retention"),
         ("cluster", "founding_wait"),
         ("cluster", "careful_operators"),
+        ("workload", "conditional_every"),
     ];
 }
 

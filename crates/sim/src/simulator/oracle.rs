@@ -25,6 +25,7 @@ mod no_undo;
 mod node_outages;
 mod once_per_request;
 mod one_value;
+mod operator_acts;
 mod overlap;
 mod placement;
 mod quorum;
@@ -72,6 +73,7 @@ use self::listing::ListingOracle;
 use self::no_undo::UndoOracle;
 use self::node_outages::NodeOutages;
 use self::once_per_request::OncePerRequestOracle;
+use self::operator_acts::OperatorActOracle;
 use self::overlap::OverlapOracle;
 use self::placement::PlacementOracle;
 use self::quorum::{NodeKnowledge, PendingPut, QuorumNeeds, QuorumOracle};
@@ -105,6 +107,7 @@ pub(crate) struct Oracle {
     quorums: QuorumOracle,
     regular_reads: RegularOracle,
     overlap: OverlapOracle,
+    operator_acts: OperatorActOracle,
     placement: PlacementOracle,
     ring_converge: RingConvergeOracle,
     ring_steps: RingStepOracle,
@@ -121,8 +124,8 @@ pub(crate) struct Oracle {
     recovery: RecoveryOracle,
     /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
-    /// These nodes were started again without a saved state of the cluster, so they cannot know what they lack.
-    pub stateless: BTreeSet<NodeId>,
+    /// These nodes were restored, or started again without a saved state of the cluster, so they cannot know what they lack.
+    pub in_doubt: BTreeSet<NodeId>,
     pub rest: RestOracle,
     /// The keys of which a fault has just destroyed copies. `None` stands for all keys.
     new_losses: Vec<Option<Key>>,
@@ -195,6 +198,7 @@ impl Oracle {
         }
         self.recovery.on_disk_lost(snapshot, node.id());
         self.outdated_disks.remove(&node.id());
+        self.listing.on_disk_lost(snapshot, node.id());
         self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after the disk was wiped");
     }
@@ -308,8 +312,9 @@ impl Oracle {
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
             // The oracle knows only the queries that the built-in workload makes.
             Input::Coverage(_) if self.data_types.is_of_application => {}
-            Input::Coverage(request) => self.listing.on_request(snapshot, node, request),
+            Input::Coverage(request) => self.listing.on_request(snapshot, node, request, &self.recovery),
             Input::Admin(request) => {
+                self.operator_acts.on_request(node, request);
                 self.facts.service.log.loads = None;
                 self.findings.one_value.on_request(snapshot.at_ns, &request.op);
             }
@@ -400,7 +405,8 @@ impl Oracle {
                 let has_lost = self.known.losses.has_lost(node);
                 self.ring_converge.on_store_set_aside(snapshot, node, has_lost, &mut self.findings);
             }
-            Output::Send { .. } | Output::Event(_) | Output::AdminReply(_) | Output::Contact { .. } => {}
+            Output::AdminReply(reply) => self.operator_acts.on_reply(snapshot, node, reply),
+            Output::Send { .. } | Output::Event(_) | Output::Contact { .. } => {}
         }
     }
 
@@ -409,7 +415,7 @@ impl Oracle {
         let own = snapshot.status(node).and_then(|status| status.cluster().members.get(&node));
         if own.is_some_and(|own| own.lost.value)
             && !self.known.losses.has_lost(node)
-            && !self.stateless.contains(&node)
+            && !self.in_doubt.contains(&node)
         {
             self.findings.add(Promise::RingConverge, || {
                 let (at, number) = (seconds(snapshot.at_ns), partition.0);
@@ -458,6 +464,9 @@ impl Oracle {
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
         let (call, answer) = ((node, reply.call), reply.result.as_ref().ok());
         if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
+            if !self.data_types.is_of_application {
+                quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
+            }
             self.on_put_acknowledged(snapshot, node, put, answer);
         }
         let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);

@@ -38,6 +38,9 @@ impl Simulator<'_> {
     pub fn note_failure(&mut self, call: &Call, error: Option<&ClientError>) {
         let request = self.clients.ask(call.client);
         let Some(failure) = self.failure_of(call, &request, error) else { return };
+        if matches!(&request.op, ClientOp::Put { options, .. } if options.condition.is_some()) {
+            return self.note_failed_conditional_put(call, failure, error);
+        }
         // An attempt says nothing about the load if it could have failed in an idle cluster too.
         let mut shows_load = failure.limit != Some(Exemption::SizeLimit)
             && failure.timeout_ns >= self.scenario.cluster.request_timeout.ns()
@@ -52,6 +55,22 @@ impl Simulator<'_> {
         }
         if shows_load {
             self.oracle.facts.service.count(call.sent_ns, Err(()));
+        }
+    }
+
+    /// A conditional put begins with a get, which no fallback fills. It has to succeed if all homes can answer that.
+    fn note_failed_conditional_put(&mut self, call: &Call, failure: Failure, error: Option<&ClientError>) {
+        let notfound_ok =
+            self.nodes[call.node].status().map(|it| it.effective_props_of_key(&call.key).notfound_ok);
+        let get =
+            self.failed_get(call, &ReadOptions { notfound_ok, ..ReadOptions::default() }, failure.clone());
+        let homes = failure.homes.concat();
+        if homes.iter().all(|home| get.fillers.contains(home))
+            && !matches!(error, Some(ClientError::Unfit(_)))
+        {
+            let all = failure.homes.iter().map(Vec::len).max().unwrap_or(0);
+            let timeout_ns = failure.timeout_ns / 2;
+            self.clients.explain_failure(call.client, Failure { w: all, pw: all, timeout_ns, ..failure });
         }
     }
 

@@ -239,7 +239,8 @@ mod tests {
     fn further_keys_replace_the_defaults_of_a_node() {
         let scenario = crate::swarm::scenario(0);
         let with = |keys: &str| {
-            let further = FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap() };
+            let further =
+                FurtherKeys { cluster: cartwheel_toml::parse(keys).unwrap(), ..FurtherKeys::default() };
             config(&scenario, &further, scenario.first_ring().unwrap())
         };
         assert!(with("").fallbacks_fill_reads && !with("fallbacks_fill_reads = false").fallbacks_fill_reads);

@@ -57,11 +57,15 @@ impl Oracle {
     /// All nodes are restored from backups. If that of `node` was made of an old copy, the backups are from different moments, and
     /// no node can know what was reaped between them.
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.in_doubt.insert(node.id());
         self.excuse_reaped_writes(snapshot, node.id(), |_| true);
     }
 
     /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        if self.outdated_disks.contains(&node) {
+            self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
+        }
         let saved = snapshot.disk(node).cluster.as_ref();
         if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
             self.excuse_reaped_writes(snapshot, node, |actor| {
@@ -155,6 +159,7 @@ impl Oracle {
         verdict: &Verdict,
     ) {
         self.ring_converge.finish(snapshot, &mut self.findings);
+        self.operator_acts.finish(snapshot, &self.known.losses, &mut self.findings);
         PlacementOracle::finish(snapshot, ring, &mut self.findings);
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);

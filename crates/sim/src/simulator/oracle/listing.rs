@@ -4,7 +4,7 @@
 //! A listing asks one home of each key, so it may lack a key that only some homes held. There is one exception: after a
 //! bucket got more homes, its old keys may exist only on their first homes. The listing must contain these keys if it
 //! could ask the first homes. If a fault took something from a disk without the node's notice, the oracle no longer
-//! demands the lost keys.
+//! demands the lost keys. A home that recovers a lost disk counts as holding what the other homes held at the loss.
 //!
 //! A key need not be listed if it has expired by any clock, and must not if it had expired by all clocks when the listing began.
 
@@ -16,6 +16,7 @@ use cartwheel_core::listing::{Entry, ListingOp, ListingReply, ListingRequest, Pa
 use cartwheel_core::version::{Policy, Siblings};
 
 use super::expiry::ExpiryOracle;
+use super::recovery::RecoveryOracle;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
@@ -26,6 +27,8 @@ pub struct ListingOracle {
     /// The coordinator of a listing waits at least this long for a node, before it asks another one instead.
     patience_ns: u64,
     has_expiry: bool,
+    /// The keys that all other homes have held since each node lost its disk. `None`: nobody lists in this scenario.
+    to_recover: Option<BTreeMap<NodeId, BTreeSet<Key>>>,
 }
 
 #[derive(Debug)]
@@ -50,7 +53,12 @@ impl ListingOracle {
     pub fn new(scenario: &Scenario) -> Self {
         // The coordinator waits for five timeouts, but by its own clock, which may be fast.
         let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
-        Self { patience_ns, has_expiry: scenario.expiry.is_some(), ..Self::default() }
+        Self {
+            patience_ns,
+            has_expiry: scenario.expiry.is_some(),
+            to_recover: scenario.listing.map(|_| BTreeMap::new()),
+            ..Self::default()
+        }
     }
 
     pub fn on_request(
@@ -58,6 +66,7 @@ impl ListingOracle {
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
         ListingRequest { call, op }: &ListingRequest,
+        recovery: &RecoveryOracle,
     ) {
         match op {
             ListingOp::Begin(listing) => {
@@ -71,7 +80,16 @@ impl ListingOracle {
                 let holds = |home: &NodeId, key: &Key| {
                     held[NodeIndex::from_id(*home).position()].binary_search(&key).is_ok()
                 };
-                let is_required = |key: &&Key| snapshot.homes(key).iter().all(|home| holds(home, key));
+                let recovers = |home: &NodeId, key: &Key| {
+                    self.to_recover
+                        .as_ref()
+                        .and_then(|all| all.get(home))
+                        .is_some_and(|keys| keys.contains(key))
+                        && recovery.lacks(snapshot, *home, key)
+                };
+                let is_required = |key: &&Key| {
+                    snapshot.homes(key).iter().all(|home| holds(home, key) || recovers(home, key))
+                };
                 let required = permitted.iter().filter(is_required).cloned().collect();
                 let is_ever_hidden = |key: &&Key| snapshot.copies(key).any(|(_, held)| is_hidden(held));
                 let running = ActiveListing {
@@ -132,6 +150,10 @@ impl ListingOracle {
 
     /// `state` returns the versions of the updated record.
     pub fn on_key_changed<'a>(&mut self, key: &Key, state: impl Fn() -> &'a Siblings) {
+        for keys in self.to_recover.iter_mut().flat_map(BTreeMap::values_mut).filter(|_| !state().is_found())
+        {
+            keys.remove(key);
+        }
         for running in self.running.values_mut().filter(|running| matches_query(&running.query, key)) {
             if is_hidden(state()) {
                 running.hidden.insert(key.clone());
@@ -144,6 +166,17 @@ impl ListingOracle {
                 running.required_of_first_homes.remove(key);
             }
         }
+    }
+
+    pub fn on_disk_lost(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
+        let Some(to_recover) = &mut self.to_recover else { return };
+        let is_on_others = |key: &&Key| {
+            let homes = snapshot.homes(key);
+            homes.len() > 1
+                && homes.iter().all(|home| *home == node || snapshot.disk(*home).durable(key).is_found())
+        };
+        let keys = snapshot.processes.iter().flat_map(|process| process.disk.keys());
+        to_recover.insert(node, keys.filter(is_on_others).cloned().collect());
     }
 
     pub fn on_disk_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {

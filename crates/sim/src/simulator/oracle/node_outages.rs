@@ -48,6 +48,11 @@ impl NodeOutages {
         self.add(node, Some(at_ns), until_ns, true);
     }
 
+    /// The node has found that its disk is an old copy, and begins as after a start.
+    pub fn on_old_copy(&mut self, at_ns: u64, node: NodeIndex) {
+        self.nodes[node.position()].starting_since_ns.get_or_insert(at_ns);
+    }
+
     /// A node gets its first input when it starts.
     pub fn on_input(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         let (at_ns, state) = (snapshot.at_ns, &self.nodes[node.position()]);

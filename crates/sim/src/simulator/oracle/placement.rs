@@ -7,6 +7,7 @@
 //! - Partitions move only to active members. If a new owner is declared dead in the meantime, it is replaced after the
 //!   move.
 //! - The ring lists distinct homes for each partition.
+//! - The new homes of a partition lie in as many zones as possible.
 //! - If all members have equal shares, the numbers of partitions that two nodes keep differ by [`IMBALANCE_MAX`] at
 //!   most, or by as much as in the first ring. The scenario defines that ring, and a new node can take over the place of
 //!   another one in it.
@@ -31,6 +32,7 @@ const IMBALANCE_MAX: usize = 2;
 pub struct PlacementOracle {
     first_imbalance: usize,
     checked: BTreeSet<RingVersion>,
+    layouts: BTreeSet<Vec<NodeId>>,
 }
 
 impl PlacementOracle {
@@ -46,11 +48,15 @@ impl PlacementOracle {
             self.first_imbalance = imbalance(&cluster.ring.homes_of_all(snapshot.n));
         }
         let (is_copying, imbalance) = (cluster.ring.phase() == Some(Phase::Copying), imbalance(homes));
-        let is_uneven =
-            imbalance > self.first_imbalance.max(IMBALANCE_MAX) && has_equal_shares(cluster, homes);
+        // A cancel returns to homes that were chosen for earlier shares.
+        let is_new = self.layouts.insert(homes.to_vec());
+        let is_uneven = (is_new || is_copying)
+            && imbalance > self.first_imbalance.max(IMBALANCE_MAX)
+            && has_equal_shares(cluster, homes);
         let problem = (!has_distinct_homes(&cluster.ring, snapshot.n))
             .then(|| "a partition has fewer homes than N".to_string())
             .or_else(|| find_non_member(cluster, homes).filter(|_| is_copying))
+            .or_else(|| find_crowded_zone(cluster, homes).filter(|_| is_copying))
             .or_else(|| find_double_home(homes, cluster.ring.partitions() as usize))
             .or_else(|| {
                 is_uneven.then(|| format!("one node keeps {imbalance} partitions more than another one"))
@@ -92,6 +98,15 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
         let placement = ring.partition_placement(at, n);
         fits(placement.list.homes()) && placement.joint.is_none_or(|joint| fits(joint.homes()))
     })
+}
+
+fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
+    let zone_of = |node| cluster.members.get(node).map(|member| &member.share.value.zone);
+    let zones: Vec<_> = homes.iter().map(zone_of).collect();
+    let n = homes.len() / cluster.ring.partitions() as usize;
+    let wanted = BTreeSet::from_iter(&zones).len().min(n);
+    let partition = zones.chunks(n).position(|zones| BTreeSet::from_iter(zones).len() < wanted)?;
+    Some(format!("the homes of partition {partition} lie in fewer than {wanted} zones"))
 }
 
 fn find_non_member(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {

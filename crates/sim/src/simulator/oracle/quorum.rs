@@ -322,6 +322,30 @@ fn find_missing_write(truth: &Truth, request: RequestId, dot: Dot, state: &Sibli
     (!has_seen(state, dot) && !knows()).then(|| "the response has neither this write nor a later one".into())
 }
 
+/// A put that has begun under a lower N must not be acknowledged with the W of that N once gets rely on the higher one. Properties
+/// can change W while a put runs, so this checks only clusters without them.
+pub fn check_n_in_force(
+    snapshot: &ClusterSnapshot<'_>,
+    node: NodeId,
+    key: &Key,
+    answer: &Answer,
+    findings: &mut Findings,
+) {
+    let Some(cluster) = snapshot.status(node).map(|status| status.cluster()) else { return };
+    let (w, n) = (snapshot.processes[NodeIndex::from_id(node).position()].config.w, cluster.homes_per_get());
+    let copies = answer.by.len();
+    if cluster.props.is_empty()
+        && w.resolve(cartwheel_core::Quorum::Majority, n).is_ok_and(|w| copies < w.into())
+    {
+        findings.add(Promise::QuorumTruth, || {
+            format!(
+                "{node} acknowledged a put of {key} with {copies} copies at {}, when N was {n}",
+                seconds(snapshot.at_ns)
+            )
+        });
+    }
+}
+
 /// If the bucket `keeps_one_value`, the response may contain a later version instead of the one that a node has sent.
 fn find_get_problem(
     truth: &Truth,

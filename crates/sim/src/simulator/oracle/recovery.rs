@@ -58,6 +58,13 @@ impl RecoveryOracle {
         }
     }
 
+    pub fn lacks(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, key: &Key) -> bool {
+        self.0
+            .get(&node)
+            .zip(snapshot.ring(node))
+            .is_some_and(|(lost, ring)| lost.contains(&ring.partition(key.token())))
+    }
+
     pub fn on_empty_reply(
         &self,
         snapshot: &ClusterSnapshot<'_>,
@@ -66,8 +73,7 @@ impl RecoveryOracle {
         key: &Key,
         findings: &mut Findings,
     ) {
-        let Some(ring) = snapshot.ring(node) else { return };
-        if self.0.get(&node).is_some_and(|lost| lost.contains(&ring.partition(key.token()))) {
+        if self.lacks(snapshot, node, key) {
             findings.add(Promise::QuorumTruth, || {
                 let at = seconds(snapshot.at_ns);
                 format!(

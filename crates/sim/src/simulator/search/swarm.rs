@@ -61,6 +61,8 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     plans::draw_careful_operators(&mut streams.of_swarm_subject(6), &mut scenario);
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
+    plans::draw_lone_founder(&mut streams.of_swarm_subject(8), &mut scenario);
+    workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);
     scenario
 }
 

@@ -6,7 +6,7 @@ use cartwheel_check::WriteId;
 use cartwheel_core::datatype::Op;
 use cartwheel_core::id::RequestId;
 use cartwheel_core::version::{Context, Value};
-use cartwheel_core::{Answer, ClientOp, Key, Quorum};
+use cartwheel_core::{Answer, ClientOp, Condition, Key, Quorum};
 
 use super::arrivals::Arrivals;
 use crate::scenario::{CrashSpec, Span, UnusualVisit, VisitSpec};
@@ -64,6 +64,16 @@ pub struct Client {
 pub struct KeyView {
     pub context: Context,
     pub writes: BTreeSet<WriteId>,
+}
+
+impl KeyView {
+    pub fn condition(&self) -> Condition {
+        if self.writes.is_empty() {
+            Condition::NoneMatch
+        } else {
+            Condition::NotModified(self.context.clone())
+        }
+    }
 }
 
 /// The state of a request over all its attempts.

@@ -37,6 +37,7 @@ pub struct Clients {
     pub(super) nodes: usize,
     pub(super) sites: Sites,
     expiry: ExpirySpec,
+    pub(crate) conditional_every: u32,
     /// The scenario lists the visits.
     pub(super) scripted: bool,
     pub(super) finished_visits: Vec<VisitSpec>,
@@ -111,6 +112,7 @@ impl Clients {
             scripted: !script.is_empty(),
             sites: Sites::default(),
             expiry: ExpirySpec::default(),
+            conditional_every: 0,
             finished_visits: Vec::new(),
             forgets_visits: false,
             removals: Removals::default(),
@@ -418,7 +420,12 @@ impl Clients {
                     .clone()
                     .with_attempt(request, pending.attempt_number.unwrap_or(0)),
                 value: write.value.clone(),
-                options: WriteOptions { ttl: self.expiry.ttl_of(write.id.0), ..write_options },
+                options: WriteOptions {
+                    ttl: self.expiry.ttl_of(write.id.0),
+                    condition: (write.id.0.checked_rem(self.conditional_every.into()) == Some(0))
+                        .then(|| write.seen.condition()),
+                    ..write_options
+                },
             },
             Action::Changing { op, context } => {
                 let ttl = self.expiry.ttl_of(request.0 as u64 + client as u64);
@@ -573,7 +580,9 @@ impl Clients {
             now_ns,
             if failure.is_maybe_done() { Outcome::Unknown } else { Outcome::Refused },
         );
-        if pending.attempts > self.spec.retries {
+        if pending.attempts > self.spec.retries
+            || matches!(failure, AttemptFailure::Error(ClientError::Unfit(_)))
+        {
             return self.end_request(client, now_ns, Err(failure));
         }
         if pending.maybe_done {

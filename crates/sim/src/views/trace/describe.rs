@@ -181,7 +181,8 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     let action = action(update, truth);
     match result {
         Ok(change) => {
-            let dot = change.dot.map(|dot| format!(" as {dot}")).unwrap_or_default();
+            let dot =
+                change.dot.filter(|_| !update.is_stamp()).map(|dot| format!(" as {dot}")).unwrap_or_default();
             let hint: String =
                 change.newly_owed.iter().map(|home| format!(", with a hint for {home}")).collect();
             format!("{action}{dot}: {}{hint}", siblings(&change.siblings, truth))

@@ -77,7 +77,7 @@ pub(crate) fn update(update: &Update, result: &Result<Change, UpdateError>, trut
     match result {
         Ok(change) => {
             fields.extend(state(&change.siblings, truth));
-            fields.push(("dot", json!(change.dot.map(|dot| dot.to_string()))));
+            fields.push(("dot", json!(change.dot.filter(|_| !update.is_stamp()).map(|dot| dot.to_string()))));
             fields.extend((!change.newly_owed.is_empty()).then(|| ("new_hints", names(&change.newly_owed))));
         }
         Err(error) => fields.push(("error", variant(error))),

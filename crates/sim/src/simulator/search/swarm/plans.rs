@@ -4,6 +4,7 @@ use cartwheel_core::Quorum;
 
 use super::cluster::settle;
 use super::pick;
+use super::service::draw_plain_cluster;
 use super::shapes::{has_rollback, hurry, resize};
 use crate::scenario::{Fault, QuorumSpec, Scenario, ScenarioFile, Span};
 use crate::simulator::streams::Stream;
@@ -47,4 +48,25 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 
 pub(super) fn draw_careful_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
+}
+
+/// One node grows to three, and then loses its disk. Its configuration still lists only itself.
+pub(super) fn draw_lone_founder(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    if stream.below(150) != 0 || scenario.workload.keys > 40 {
+        return;
+    }
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    let cluster = &mut scenario.cluster;
+    hurry(cluster);
+    (cluster.nodes, cluster.n, cluster.spares) = (1, 1, 2);
+    scenario.further.cluster.founding_wait = Some(Span::from_ms(2_500));
+    let (grows_at, at) = (Span::from_ms(2_600), Span::from_ms(8_000));
+    scenario.fault = vec![
+        Fault::Join { at: grows_at, node: 2 },
+        Fault::Join { at: grows_at, node: 3 },
+        Fault::RaiseN { at: grows_at, n: 3 },
+        Fault::WipeDisk { at, lasts: Span::from_ms(stream.between(10, 1_000)), node: 1 },
+        Fault::Partition { at, lasts: Span::from_ms(stream.between(10, 1_500)), side: vec![1] },
+    ];
+    (scenario.nemesis, scenario.duration) = (None, Span::from_ms(11_000));
 }

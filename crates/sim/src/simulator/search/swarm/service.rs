@@ -22,7 +22,7 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
 }
 
 /// Gives the scenario a small cluster with the usual quorums, whose background work suits slow disks and links.
-fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
+pub(super) fn draw_plain_cluster(stream: &mut Stream, scenario: &mut Scenario, request_timeout: Span) {
     let ClusterSpec {
         read_policy, hedge_after, suspect_after, last_write_wins, digest_reply_bytes_min, ..
     } = scenario.cluster;

@@ -4,7 +4,7 @@ use super::{DATA_TYPES, pick, tenths};
 use crate::scenario::latency::Share;
 use crate::scenario::{
     ArrivalSpec, Fault, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix,
-    Scenario, Span, TypeSpec, WorkloadSpec,
+    Scenario, ScenarioFile, Span, TypeSpec, WorkloadSpec,
 };
 use crate::simulator::streams::Stream;
 
@@ -111,4 +111,11 @@ pub(super) fn draw_unusual_requests(stream: &mut Stream, scenario: &mut Scenario
 /// A run of the swarm is short, so it forgets old writes only if it judges them often.
 pub(super) fn draw_checkpoints(stream: &mut Stream, scenario: &mut Scenario) {
     scenario.judge_every = Span::from_ms(pick(stream, &[10_000, 10_000, 10_000, 1_000]));
+}
+
+pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let every = pick(stream, &[2, 5]);
+    // The load on disks with queues has no room for further gets.
+    scenario.further.workload.conditional_every =
+        (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
 }

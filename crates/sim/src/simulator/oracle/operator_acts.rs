@@ -1,0 +1,77 @@
+//! Checks a part of the promise `RingConverge`: what a node has acknowledged to an operator takes effect, unless that node loses its
+//! disk, or a later act replaces it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use cartwheel_core::id::{CallId, NodeId};
+use cartwheel_core::membership::Cluster;
+use cartwheel_core::{AdminOp, AdminReply, AdminRequest};
+
+use super::losses::Losses;
+use super::{ClusterSnapshot, Findings, Promise, seconds};
+use crate::node_index::NodeIndex;
+
+#[derive(Debug, Default)]
+pub struct OperatorActOracle {
+    /// The calls whose effect must last.
+    calls: BTreeSet<(NodeId, CallId)>,
+    /// The state that each node had saved when it acknowledged an act, with the time.
+    acknowledged: Vec<(NodeId, u64, Arc<Cluster>)>,
+    was_cancel_tried: bool,
+}
+
+impl OperatorActOracle {
+    pub fn on_request(&mut self, node: NodeId, AdminRequest { call, op }: &AdminRequest) {
+        self.was_cancel_tried |= matches!(op, AdminOp::Cancel { .. });
+        if !matches!(op, AdminOp::Stage { .. } | AdminOp::StageN { .. } | AdminOp::Clear | AdminOp::Plan) {
+            self.calls.insert((node, *call));
+        }
+    }
+
+    pub fn on_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &AdminReply) {
+        if self.calls.remove(&(node, reply.call)) && reply.result.is_ok() {
+            self.acknowledged
+                .extend(snapshot.disk(node).cluster.clone().map(|saved| (node, snapshot.at_ns, saved)));
+        }
+    }
+
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, losses: &Losses, findings: &mut Findings) {
+        // A run that has not settled is reported as such.
+        let mut serving = snapshot.statuses().filter(cartwheel_core::Status::serves);
+        let Some(last) = serving.next().map(|it| it.cluster()).filter(|it| it.ring.phase().is_none()) else {
+            return;
+        };
+        for (node, at_ns, saved) in &self.acknowledged {
+            if losses.has_lost(*node) || !snapshot.processes[NodeIndex::from_id(*node).position()].exists {
+                continue;
+            }
+            findings.count(Promise::RingConverge, 1);
+            if let Some(what) = self.find_lost_act(saved, last) {
+                findings.add(Promise::RingConverge, || {
+                    format!(
+                        "{node} acknowledged {what} to an operator at {}, but at the end it has no effect",
+                        seconds(*at_ns)
+                    )
+                });
+            }
+        }
+    }
+
+    fn find_lost_act(&self, saved: &Cluster, last: &Cluster) -> Option<&'static str> {
+        let lacks_props = saved.props.iter().any(|(bucket, props)| last.props.get(bucket) < Some(props));
+        let lacks_type =
+            saved.types.iter().any(|(name, it)| last.types.get(name).map(|it| &it.props) < Some(&it.props));
+        let lacks_status =
+            saved.members.iter().any(|(node, member)| last.status(*node) < Some(member.status));
+        let lacks_homes =
+            usize::from(last.homes_per_get()) < usize::from(saved.wanted_n()).min(last.active().count());
+        let acts = [
+            (lacks_props, "properties of a bucket"),
+            (lacks_type, "a bucket type"),
+            (lacks_status, "a change of members"),
+            (lacks_homes && !self.was_cancel_tried, "a higher N"),
+        ];
+        acts.into_iter().find_map(|(is_lost, what)| is_lost.then_some(what))
+    }
+}
