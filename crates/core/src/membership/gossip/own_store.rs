@@ -239,8 +239,12 @@ impl Gossip {
     fn has_lost_disk(cx: &Cx, theirs: &Cluster) -> bool {
         let (me, own) = (cx.me(), &cx.env.cluster);
         let has_reported = own.members.get(&me).is_some_and(|own| own.progress.seen > RingVersion::default());
-        let has_missed_founding =
-            theirs.is_active(me) && theirs.id().is_some() && own.id().is_none() && !has_reported;
+        let has_just_joined = !own.is_active(me) && own.ring.epoch().0 > 0;
+        let has_missed_founding = theirs.is_active(me)
+            && theirs.id().is_some()
+            && own.id().is_none()
+            && !has_reported
+            && !has_just_joined;
         let other_store = Self::last_boot_of_unknown_store(cx, theirs);
         if cx.has(Flaw::EmptyStoreTakenForFirst) {
             return cx.env.boot.cluster.is_none() && other_store > Some(0);

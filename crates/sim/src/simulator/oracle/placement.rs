@@ -101,9 +101,13 @@ fn has_distinct_homes(ring: &Ring, n: u8) -> bool {
 }
 
 fn find_crowded_zone(cluster: &Cluster, homes: &[NodeId]) -> Option<String> {
-    let zone_of = |node| cluster.members.get(node).map(|member| &member.share.value.zone);
+    let zone_of = |node: &NodeId| cluster.members.get(node).map(|member| &member.share.value.zone);
     let zones: Vec<_> = homes.iter().map(zone_of).collect();
     let n = homes.len() / cluster.ring.partitions() as usize;
+    // A replacement takes over the places of one node, even in the ring of an earlier release.
+    if cluster.ring.homes_of_all(n as u8).iter().map(zone_of).eq(zones.iter().copied()) {
+        return None;
+    }
     let wanted = BTreeSet::from_iter(&zones).len().min(n);
     let partition = zones.chunks(n).position(|zones| BTreeSet::from_iter(zones).len() < wanted)?;
     Some(format!("the homes of partition {partition} lie in fewer than {wanted} zones"))

@@ -45,12 +45,7 @@ impl Oracle {
             Update::Merge { siblings, .. } | Update::Salvage { siblings, .. } => {
                 let (truth, at) = (snapshot.truth, (snapshot.at_ns, node));
                 self.version_drops.record(truth, at, before, siblings.versions(), &change.siblings);
-                // An old copy holds deleted versions until its node finds out. They must not get anywhere else.
-                let is_old = self.outdated_disks.contains(&node.id());
-                let states = (siblings, if is_old { siblings } else { &change.siblings });
-                let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
-                let (reaped, findings) = (&mut self.known.reaped_tombstones, &mut self.findings);
-                reaped.on_merge(snapshot, node.id(), key, states, may_return, findings);
+                self.check_for_reaped(snapshot, node, key, siblings, &change.siblings);
             }
             Update::Settle { home, delivered, settled } => {
                 let is_gone =
@@ -90,6 +85,35 @@ impl Oracle {
         let states = (before, &change.siblings);
         self.expiry.on_update((snapshot, node.id()), key, states, &mut self.findings);
         self.siblings.on_update((snapshot, node), key, states, is_done_twice, &mut self.findings);
+    }
+
+    /// Old copies hold deleted versions until their nodes find out, and share them. These must not get anywhere else.
+    fn check_for_reaped(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        node: NodeIndex,
+        key: &Key,
+        incoming: &Siblings,
+        after: &Siblings,
+    ) {
+        let is_old = self.outdated_disks.contains(&node.id());
+        let is_on_other_copy = |write| {
+            let others = self.outdated_disks.iter().filter(|other| is_old && **other != node.id());
+            others
+                .flat_map(|other| snapshot.truth.of_siblings(snapshot.disk(*other).read(key)))
+                .any(|held| held == write)
+        };
+        let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
+        let is_excused = |write| may_return(write) || is_on_other_copy(write);
+        let states = (incoming, if is_old { incoming } else { after });
+        self.known.reaped_tombstones.on_merge(
+            snapshot,
+            node.id(),
+            key,
+            states,
+            is_excused,
+            &mut self.findings,
+        );
     }
 
     fn note_spent_tombstones(&mut self, truth: &Truth, key: &Key, before: &Siblings, after: &Siblings) {
