@@ -634,12 +634,20 @@ impl Get {
         if reads_all_homes {
             self.read_from_first_homes(cx, op, cx.env.cluster.homes_per_get());
         }
+        // Members that still fetch their data may hold a value whose delete they have forgotten.
+        let is_from_old_copies =
+            self.tally.by().iter().all(|node| cx.env.cluster.is_lost(*node)) && self.merged.is_found();
+        if is_from_old_copies {
+            core::mem::take(&mut self.delayed)
+                .into_iter()
+                .for_each(|read| self.read_from_home(cx, op, read.home));
+        }
         let may_reply = |read: &ReplicaRead| read.may_reply(cx);
         // A digest proves that the key exists, so "not found" would be wrong.
         if self.merged.is_empty() && self.reads.iter().any(|read| read.digest.is_some() && may_reply(read)) {
             return true;
         }
-        if reads_all_homes && self.reads.iter().any(may_reply) {
+        if (reads_all_homes || is_from_old_copies) && self.reads.iter().any(may_reply) {
             return true;
         }
         let misses = |count: u8| {

@@ -73,6 +73,11 @@ impl MergedValue {
         Self::of(siblings, values.next()?).value
     }
 
+    /// Leaves the tombstones of deletes beside the next version. If that expires, it forgets what they have removed.
+    pub(crate) fn spare_deletes(&mut self) {
+        self.foreign.extend(&self.tombstones);
+    }
+
     fn merge(&mut self, other: &Arc<DataType>) {
         self.value = Some(match &self.value {
             None => Arc::clone(other),

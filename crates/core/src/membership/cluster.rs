@@ -137,7 +137,7 @@ impl Cluster {
     }
 
     /// Checks whether `node` has reported that it has lost its disk, and still lacks data.
-    pub(super) fn is_lost(&self, node: NodeId) -> bool {
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
         self.members.get(&node).is_some_and(|member| member.lost.value)
     }
 

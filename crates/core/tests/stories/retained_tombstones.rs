@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cartwheel_core::message::Message;
 use cartwheel_core::version::Context;
 use cartwheel_core::{Event, Quorum};
 
@@ -104,4 +105,16 @@ fn after_a_reaping_only_a_copy_from_before_the_stamp_is_put_aside() {
         let read = cluster.get(1, Quorum::All);
         assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
     }
+}
+
+#[test]
+fn copies_that_still_fetch_do_not_outvote_the_home_that_knows_of_a_delete() {
+    let mut cluster = cluster_with_milk();
+    let copies = vec![cluster.copy_disk(1), cluster.copy_disk(2)];
+    delete_and_stamp(&mut cluster);
+    cluster.is_delayed = |_, _, message| matches!(message, Message::AntiEntropy(_));
+    restart(&mut cluster, copies);
+    assert_eq!([1, 2].map(|node| cluster.disk(node).0), [["milk"]; 2]);
+    let read = cluster.get(1, Quorum::One);
+    assert!(!cluster.reply(read).unwrap().as_ref().unwrap().siblings.is_found());
 }

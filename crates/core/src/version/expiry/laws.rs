@@ -209,3 +209,18 @@ fn a_remove_does_not_wait_for_expired_changes() {
     let value = MergedValue::of_any(&change.siblings).unwrap();
     assert_eq!((value.value_bytes(), value.deferred().len()), (0, 0));
 }
+
+#[test]
+fn a_delete_outlasts_the_expiry_of_later_changes() {
+    // The second replica gets the first increment, misses the delete and two brief increments, and makes one of its own.
+    let steps = vec![(4, 0, 0), (1, 1, 0), (3, 0, 0), (4, 0, 0), (4, 0, 0), (0, 0, 0), (4, 1, 0)];
+    let history = History::play(steps, Policy::KeepSiblings, |step, _| {
+        let change = WriteContent::Changed(Arc::new(Mutation { op: Op::Counter(1 << step), context: None }));
+        match step {
+            3 => (Value::Tombstone.into(), Expiry::NEVER),
+            4 | 5 => (change, Expiry(WallTime(6))),
+            _ => (change, Expiry::NEVER),
+        }
+    });
+    assert_eq!((history.sum(), history.records[0].siblings.versions().len()), (1 << 7, 2));
+}
