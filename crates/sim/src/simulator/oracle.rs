@@ -44,7 +44,7 @@ mod updates;
 mod version_drops;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_check::WriteId;
 use cartwheel_core::flaw::Flaw;
@@ -124,6 +124,8 @@ pub(crate) struct Oracle {
     recovery: RecoveryOracle,
     /// A fault has restored an older copy of these disks, or has destroyed synced updates on them.
     outdated_disks: BTreeSet<NodeId>,
+    /// The writes that each old copy held when it was restored.
+    restored_writes: BTreeMap<NodeIndex, BTreeSet<WriteId>>,
     /// These nodes were restored, or started again without a saved state of the cluster, so they cannot know what they lack.
     pub in_doubt: BTreeSet<NodeId>,
     pub rest: RestOracle,
@@ -198,6 +200,7 @@ impl Oracle {
         }
         self.recovery.on_disk_lost(snapshot, node.id());
         self.outdated_disks.remove(&node.id());
+        self.restored_writes.remove(&node);
         self.listing.on_disk_lost(snapshot, node.id());
         self.listing.on_disk_changed(snapshot, node.id());
         self.check_trees(snapshot, node, "after the disk was wiped");
@@ -207,6 +210,8 @@ impl Oracle {
         self.on_disk_lost(snapshot, node);
         self.overlap.on_disk_restored(snapshot.disk(node.id()).cluster.as_ref().map(|saved| &saved.ring));
         self.recovery.on_disk_restored(node.id());
+        let held = snapshot.disk(node.id()).states().flat_map(|(_, state)| snapshot.truth.of_siblings(state));
+        self.restored_writes.insert(node, held.collect());
         self.outdated_disks.insert(node.id());
     }
 
@@ -470,7 +475,7 @@ impl Oracle {
             self.on_put_acknowledged(snapshot, node, put, answer);
         }
         let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);
-        self.quorums.on_get_response(snapshot, call, answer, findings);
+        self.quorums.on_get_response(snapshot, call, answer, &self.known.losses, findings);
         self.regular_reads.on_get_response(snapshot, call, answer, reaped, findings);
         self.overlap.on_get_response(snapshot, call, answer, reaped, findings);
         self.contexts.on_response(snapshot, call, answer, findings);

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::iter;
 
-use cartwheel_core::Status;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::MemberStatus;
 use cartwheel_core::message::{MembershipMessage, Message, ReplicaMessage};
 use cartwheel_core::time::WallTime;
+use cartwheel_core::{Key, Status};
 
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
@@ -83,7 +83,9 @@ fn work_of(
         let will_expire = || {
             let has_sweeper = process.config.expiry_interval.is_some() && !process.is_gone();
             let due = || process.disk.scan_expired(beyond_the_run(scenario, agenda, nodes), u32::MAX).records;
-            has_sweeper && due().iter().any(|(_, state)| awaits_retained || state.is_found())
+            let is_reaper = |key: &Key| status.cluster().ring.is_home(node.id(), key.token(), 1);
+            has_sweeper
+                && due().iter().any(|(key, state)| state.is_found() || (awaits_retained && is_reaper(key)))
         };
         [
             ("hints", process.disk.hints()),

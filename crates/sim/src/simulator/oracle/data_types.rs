@@ -76,12 +76,27 @@ impl DataTypeOracle {
         }
     }
 
-    fn find_expired<'a>(&mut self, final_states: impl Iterator<Item = &'a Siblings>) {
+    fn find_expired<'a>(
+        &mut self,
+        final_states: impl Iterator<Item = &'a Siblings>,
+        changes: &[(Change, Key)],
+    ) {
         let Some(lineage) = &self.lineage else { return };
         let [mortal, living] = lineage.mortal_and_living(final_states);
         let expired =
             self.dots.iter().filter(|(_, dots)| !dots.is_disjoint(&mortal) && dots.is_disjoint(&living));
         self.expired = expired.map(|(request, _)| *request).collect();
+        // A client that reads an add as expired has seen it too, and removes it with its field.
+        for (remove, _) in changes {
+            let Some(Effect::Remove(field, None)) = effect(&remove.op) else { continue };
+            for (add, _) in changes.iter().filter(|(add, _)| add.key == remove.key) {
+                if matches!(effect(&add.op), Some(Effect::Add(path, _)) if path == field)
+                    && self.dots(add).any(|dot| mortal.contains(&dot) && has_seen(remove, dot))
+                {
+                    self.expired.insert(add.request);
+                }
+            }
+        }
     }
 
     pub fn finish(&mut self, snapshot: &ClusterSnapshot<'_>, ring: &Ring, findings: &mut Findings) {
@@ -97,7 +112,7 @@ impl DataTypeOracle {
             .values()
             .map(|key| held_by_homes(key).into_iter().fold(Siblings::default(), merge))
             .collect();
-        self.find_expired(states.iter());
+        self.find_expired(states.iter(), changes);
         let lasting = |change: &Change| Change {
             is_acked: change.is_acked && !self.expired.contains(&change.request),
             ..change.clone()

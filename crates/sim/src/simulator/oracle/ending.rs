@@ -31,6 +31,7 @@ impl Oracle {
         // All nodes are down, and have got old or empty disks at the same moment.
         if let [Some(_)] = Vec::from_iter(BTreeSet::from_iter(lost_ns))[..] {
             self.known.reaped_tombstones.on_rollback();
+            self.restored_writes.clear();
         }
         let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();
         let is_hit = |key: &Key| losses.contains(&None) || losses.contains(&Some(key.clone()));
@@ -41,8 +42,12 @@ impl Oracle {
                 kept.join(&self.known.reaped_tombstones.shown_by(snapshot.truth, key, held));
             }
             let missing = acked.without(&kept).filter_map(|place| snapshot.truth.write_at(example, place));
-            // The fault is not to blame for a write that a node had dropped before.
-            self.destroyed.extend(missing.filter(|write| self.version_drops.replacement(*write).is_none()));
+            // The fault is not to blame for a write that a node had dropped before, unless it has destroyed the winner of a bucket
+            // with one value.
+            let has_one_value = self.findings.one_value.period(key).is_some();
+            let is_gone = |(winner, _)| has_one_value && !snapshot.truth.is_among(winner, &kept);
+            self.destroyed
+                .extend(missing.filter(|write| self.version_drops.replacement(*write).is_none_or(is_gone)));
         }
     }
 

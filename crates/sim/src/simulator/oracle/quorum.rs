@@ -222,6 +222,7 @@ impl QuorumOracle {
         snapshot: &ClusterSnapshot<'_>,
         (node, call): (NodeId, CallId),
         answer: Option<&Answer>,
+        losses: &Losses,
         findings: &mut Findings,
     ) {
         let Some(mut get) = self.gets.remove(&(node, call)) else { return };
@@ -230,7 +231,8 @@ impl QuorumOracle {
         let homes = snapshot.first_homes(&get.key, get.needs.n);
         findings.count(Promise::QuorumTruth, 1);
         let keeps_one_value = findings.one_value.period(&get.key).is_some();
-        if let Some(problem) = find_get_problem(snapshot.truth, &get, &homes, answer, keeps_one_value) {
+        if let Some(problem) = find_get_problem(losses, snapshot.truth, &get, &homes, answer, keeps_one_value)
+        {
             findings.add(Promise::QuorumTruth, || {
                 describe(snapshot.at_ns, node, &get.key, None, answer, &problem)
             });
@@ -348,6 +350,7 @@ pub fn check_n_in_force(
 
 /// If the bucket `keeps_one_value`, the response may contain a later version instead of the one that a node has sent.
 fn find_get_problem(
+    losses: &Losses,
     truth: &Truth,
     get: &PendingGet,
     homes: &[NodeId],
@@ -378,7 +381,7 @@ fn find_get_problem(
             let has_digest = || digests.iter().any(|(node, digest)| node == *by && *digest == held.digest());
             (node == *by || has_digest())
                 && (counts_empty || !held.is_empty())
-                && (covers(truth, &answer.siblings, held)
+                && (covers(truth, &answer.siblings, &losses.without_spent(truth, &get.key, held))
                     || (keeps_one_value && latest(&answer.siblings) >= latest(held)))
         })
     };
@@ -434,6 +437,7 @@ mod tests {
     fn read(get: &PendingGet, siblings: &Siblings, by: &[u64]) -> Option<String> {
         let by = by.iter().copied().map(NodeId).collect();
         find_get_problem(
+            &Losses::default(),
             &Truth::default(),
             get,
             &HOMES,

@@ -98,10 +98,7 @@ impl Oracle {
     ) {
         let is_old = self.outdated_disks.contains(&node.id());
         let is_on_other_copy = |write| {
-            let others = self.outdated_disks.iter().filter(|other| is_old && **other != node.id());
-            others
-                .flat_map(|other| snapshot.truth.of_siblings(snapshot.disk(*other).read(key)))
-                .any(|held| held == write)
+            is_old && self.restored_writes.iter().any(|(other, held)| *other != node && held.contains(&write))
         };
         let may_return = may_return(&self.requests, &self.once_per_request, &self.siblings);
         let is_excused = |write| may_return(write) || is_on_other_copy(write);
