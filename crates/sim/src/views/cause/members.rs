@@ -27,7 +27,10 @@ pub fn misplaced(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Optio
 
 pub fn disagreement(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {
     if mentions.sentence.contains("puts its store aside") {
-        return store_put_aside(trail, mentions, cause);
+        return taken_for_old_copy(trail, mentions, "put all its data aside", cause);
+    }
+    if mentions.sentence.contains("had no vote") {
+        return taken_for_old_copy(trail, mentions, "still fetched its data again", cause);
     }
     let (one, other) =
         (mentions.node(0)?, mentions.node(1).filter(|_| mentions.sentence.contains(" disagree "))?);
@@ -61,7 +64,7 @@ pub fn disagreement(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Op
     Some(())
 }
 
-fn store_put_aside(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Option<()> {
+fn taken_for_old_copy(trail: &Trail, mentions: &Mentions, effect: &str, cause: &mut Cause) -> Option<()> {
     let node = mentions.node(0)?;
     let event = trail
         .during(..mentions.time(0)?.end)
@@ -70,10 +73,7 @@ fn store_put_aside(trail: &Trail, mentions: &Mentions, cause: &mut Cause) -> Opt
     let last = trail.during(mentions.time(0)?).find(|it| it.lane == node).unwrap_or(event);
     cause.tell(
         last,
-        format!(
-            "{node} put all its data aside at {} as an old copy of its disk, although no newer copy exists",
-            last.at()
-        ),
+        format!("{node} {effect} at {} as an old copy of its disk, although no newer copy exists", last.at()),
     );
     let (seen, number) = (event.field("seen"), event.field("number"));
     cause.tell(
