@@ -469,7 +469,7 @@ impl Oracle {
     fn on_client_reply(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, reply: &ClientReply) {
         let (call, answer) = ((node, reply.call), reply.result.as_ref().ok());
         if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
-            if !self.data_types.is_of_application {
+            if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
             }
             self.on_put_acknowledged(snapshot, node, put, answer);
