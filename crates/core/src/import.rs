@@ -15,7 +15,7 @@ use crate::boundary::Answer;
 use crate::time::WallTime;
 use crate::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
 
-/// What a node knows about a key before it reads it for an import ([`Status::import_target`](crate::Status::import_target)).
+/// A node gathers these facts before it reads a key for an import ([`Status::import_target`](crate::Status::import_target)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Target {
     pub(crate) policy: Policy,
@@ -34,7 +34,7 @@ pub enum Homes {
     All,
 }
 
-/// What becomes of a key that was deleted after its export.
+/// The operator chooses whether a key that was deleted after its export stays deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Deletes {

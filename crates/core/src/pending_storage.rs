@@ -22,99 +22,49 @@ pub(crate) enum Waiter {
     /// A put applies its write to this node's copy.
     Put(OpId),
     /// A put stores a hint for `home` on its coordinator.
-    PutHint {
-        op: OpId,
-        home: NodeId,
-    },
+    PutHint { op: OpId, home: NodeId },
     /// A peer reads this node's copy.
-    Read {
-        from: NodeId,
-        op: OpId,
-        key: Key,
-        digest_reply_bytes_min: Option<u64>,
-    },
+    Read { from: NodeId, op: OpId, key: Key, digest_reply_bytes_min: Option<u64> },
     /// A peer writes to this node's copy.
-    Write {
-        from: NodeId,
-        op: OpId,
-    },
+    Write { from: NodeId, op: OpId },
     /// Hint delivery reads a page of keys that have a hint for `home`.
-    HintScan {
-        home: NodeId,
-    },
+    HintScan { home: NodeId },
     /// Hint delivery deletes one hint.
-    HintDelete {
-        home: NodeId,
-        delivered: Digest,
-    },
+    HintDelete { home: NodeId, delivered: Digest },
     /// An exchange loads hashes to compare.
-    ExchangeHashes {
-        op: OpId,
-    },
+    ExchangeHashes { op: OpId },
     /// An exchange lists the keys of some leaves.
-    ExchangeKeys {
-        op: OpId,
-        leaves: Vec<Leaf>,
-    },
+    ExchangeKeys { op: OpId, leaves: Vec<Leaf> },
     /// An exchange reads a key that differs.
-    ExchangeRead {
-        op: OpId,
-        key: Key,
-    },
+    ExchangeRead { op: OpId, key: Key },
     /// A peer that leads an exchange has sent its hashes to compare.
-    AnswerHashes {
-        from: NodeId,
-        op: OpId,
-        theirs: Vec<(TreeNode, TreeHash)>,
-    },
+    AnswerHashes { from: NodeId, op: OpId, theirs: Vec<(TreeNode, TreeHash)> },
     /// A peer that leads an exchange has sent its keys to compare.
-    AnswerKeys {
-        from: NodeId,
-        op: OpId,
-        theirs: Vec<(Key, Digest)>,
-    },
+    AnswerKeys { from: NodeId, op: OpId, theirs: Vec<(Key, Digest)> },
     /// An exchange merges the peer's state into this node's copy.
-    ExchangeMerge {
-        op: OpId,
-    },
+    ExchangeMerge { op: OpId },
     /// A peer asks whether this node holds a state durably.
-    Confirm {
-        from: NodeId,
-        op: OpId,
-        digest: Digest,
-    },
+    Confirm { from: NodeId, op: OpId, digest: Digest },
     /// Handoff lists the partitions of which the store has records, to find those that belong to other nodes.
     HandoffSurvey,
     /// Handoff reads a page of a partition, to find keys that belong to other nodes.
-    HandoffScan {
-        partition: Partition,
-    },
+    HandoffScan { partition: Partition },
     /// Handoff deletes a record that all homes hold.
     HandoffDrop,
     /// Hint delivery replaces a hint for `home` with hints for the new homes of the key.
-    HintRedirect {
-        home: NodeId,
-    },
+    HintRedirect { home: NodeId },
     /// A rescue reads a page of records or hints.
     RescueScan,
     /// Reaping reads a page of tombstones.
     ReapScan,
     /// Reaping checks this node's own copies in the round `op`.
-    ReapNames {
-        op: OpId,
-        keys: Vec<(Key, Digest)>,
-    },
+    ReapNames { op: OpId, keys: Vec<(Key, Digest)> },
     /// A peer asks whether it may reap these keys.
-    ReapAnswer {
-        from: NodeId,
-        op: OpId,
-        keys: Vec<(Key, Digest)>,
-    },
+    ReapAnswer { from: NodeId, op: OpId, keys: Vec<(Key, Digest)> },
     /// Reaping deletes a tombstone.
     ReapDrop,
-    ReapStamp {
-        ring: crate::ring::RingVersion,
-    },
+    /// The reaper stamps a tombstone, and may reap it only while the ring is `ring`.
+    ReapStamp { ring: crate::ring::RingVersion },
     /// Membership saves the cluster's state.
     ClusterSaved,
     /// A damaged record is replaced with the state of the other homes.

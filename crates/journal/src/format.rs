@@ -10,7 +10,7 @@ pub const FRAMES_BEGIN: usize = 2 * PAGE_BYTES;
 const MAGIC: &[u8; 8] = b"CWJRNL\x01\0";
 const SEGMENT_HEADER_BYTES: usize = 36;
 const FRAME_HEADER_BYTES: usize = 20;
-/// So many known losses fit into the page of a header. Further ones are reported at each start, until their segments are retired.
+/// A header has room for this many known losses. The journal reports further ones at each start, until their segments are retired.
 const KNOWN_RANGES_MAX: usize = 200;
 const KNOWN_SEGMENTS_MAX: usize = 100;
 

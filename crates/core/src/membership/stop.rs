@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-/// What the members have reported.
+/// These reports of the members decide whether a node may stop.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct StopCheck {
