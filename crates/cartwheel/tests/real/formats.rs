@@ -1,10 +1,14 @@
-//! Tests that this version can open the data, a backup and a recording of each earlier release. `formats/make.sh` has written
-//! those of format 1 with the binary of commit 3bf0cfc, and those of format 2 with that of commit 91872ac.
+//! Tests that this version can open the data, the backups and the exports of earlier releases, and show recordings.
+//! `formats/make.sh` has written the folder `1` with the binary of 3bf0cfc, `2` with that of 91872ac, and `a55af26b` with
+//! the first one that can export.
 
 use std::path::Path;
 use std::process::Command;
 
-use crate::cluster::{Node, cartwheel, wait_until_ok};
+use serde_json::json;
+
+use crate::cluster::{Cluster, Node, cartwheel, wait_until_ok};
+use crate::data_commands::{props, run, run_json};
 use crate::flight::events_of;
 use crate::http::get;
 
@@ -46,36 +50,84 @@ fn assert_is_complete(node: &Node) {
 
 #[test]
 fn format_1_opens_completely() {
-    open_data("1");
-    restore_backup("1");
+    open_data("1", assert_is_complete);
+    restore_backup("1", assert_is_complete);
     show_recording("1", 152);
 }
 
 #[test]
 fn format_2_opens_completely() {
-    open_data("2");
-    restore_backup("2");
+    open_data("2", assert_is_complete);
+    restore_backup("2", assert_is_complete);
     show_recording("2", 124);
 }
 
-fn open_data(format: &str) {
+#[test]
+fn the_data_and_the_backup_of_a55af26b_open_completely() {
+    let check = |node: &Node| {
+        assert_is_complete(node);
+        assert_has_data_types_and_expiry(node);
+    };
+    open_data("a55af26b", check);
+    restore_backup("a55af26b", check);
+}
+
+#[test]
+fn the_export_of_a55af26b_is_imported_completely() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/real/formats/a55af26b/export.jsonl");
+    let counts = run_json(node, &["import", file], 0);
+    assert_eq!([&counts["imported"], &counts["expired"], &counts["props_set"]], [8, 2, 6], "{counts}");
+    assert_has_data_types_and_expiry(node);
+    let read = |path| get(node.http, path).expect("answered");
+    let mut siblings = read("/buckets/carts/keys/siblings").values();
+    siblings.sort();
+    assert_eq!(siblings, ["one", "two"]);
+    assert_eq!(read("/buckets/carts/index/town_bin/Ulm").body, r#"{"keys":["indexed"]}"#);
+}
+
+fn assert_has_data_types_and_expiry(node: &Node) {
+    let read = |bucket_type, bucket, key, status| {
+        run_json(node, &["get", "-r", "1", "-t", bucket_type, bucket, key], status)
+    };
+    for (bucket_type, key, value) in [
+        ("counters", "visits", json!(5)),
+        ("sets", "k", json!(["milk"])),
+        ("maps", "k", json!({ "name_register": "Ann", "paid_flag": true })),
+        ("gsets", "k", json!(["rice"])),
+        ("hlls", "k", json!(2)),
+    ] {
+        assert_eq!(read(bucket_type, "b", key, 0)["value"], value);
+    }
+    let lasting = read("default", "sessions", "lasting", 0)["values"][0].take();
+    assert_eq!([&lasting["value"], &lasting["meta"]["shop"]], ["lasting", "7"]);
+    assert!(lasting["expires"].as_str().is_some_and(|date| date.contains(" 212")), "{lasting}");
+    assert_eq!(props(node, "sessions")["ttl"], 3_155_760_000_u32);
+    read("default", "carts", "expired-before", 3);
+    read("default", "carts", "expired-since", 3);
+    read("counters", "b", "expired", 3);
+}
+
+fn open_data(format: &str, check: fn(&Node)) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = node(&dir);
     unpack(&format!("{format}/data.tar.gz"), node.dir());
     node.start();
-    assert_is_complete(&node);
+    check(&node);
 }
 
-fn restore_backup(format: &str) {
+fn restore_backup(format: &str, check: fn(&Node)) {
     let dir = tempfile::tempdir().expect("a directory");
     let mut node = node(&dir);
     unpack(&format!("{format}/backup.tar.gz"), dir.path());
     let backup = dir.path().join("old");
+    run(&node, &["backup", "verify", backup.to_str().expect("text")], 0);
     let restored = cartwheel().arg("restore").arg(backup).arg("--config").arg(node.config()).output();
     let restored = restored.expect("the binary");
     assert!(restored.status.success(), "{restored:?}");
     node.start();
-    assert_is_complete(&node);
+    check(&node);
 }
 
 fn show_recording(format: &str, inputs: u64) {

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Creates data.tar.gz and backup.tar.gz in the folder of a format. Run it with the binary of the release that wrote it:
+# Creates data.tar.gz, backup.tar.gz and, if the release can, export.jsonl in a folder. Run it with the binary of that release:
 #
-#     unshare -rn ./make.sh /path/to/cartwheel 2
+#     unshare -rn faketime --exclude-monotonic -m -f -2y ./make.sh /path/to/cartwheel 2
 #
 # `unshare` creates a separate network. So the nodes can use addresses where nothing listens on other machines. The data contains them.
+# `faketime` lets the short times to live be over even for a machine whose clock is behind.
 set -eu
 cartwheel=$(realpath "$1")
 here=$(realpath "$2")
@@ -31,6 +32,7 @@ member n1 8001 1
 member n2 8002 2
 "$cartwheel" serve --config n1/node.toml 2>n1/log & n1=$!
 "$cartwheel" serve --config n2/node.toml 2>n2/log & n2=$!
+trap 'kill $n1 $n2 2>/dev/null || true' EXIT
 until curl -sf 127.0.0.1:8001/ready && curl -sf 127.0.0.1:8002/ready; do sleep 0.2; done
 sleep 3
 
@@ -39,11 +41,32 @@ put() { curl -sf -X PUT -H 'Content-Type: text/plain' "$@"; }
 put -d one "$keys/siblings"
 put -d two "$keys/siblings"
 put -d three -H 'X-Riak-Index-town_bin: Ulm' "$keys/indexed"
-type=127.0.0.1:8001/cartwheel/types
-curl -sf -X POST -H 'Content-Type: application/json' -d '{"name":"counters","props":{"datatype":"counter"}}' "$type/create"
-curl -sf -X POST -H 'Content-Type: application/json' -d '{"name":"counters"}' "$type/activate"
-sleep 1
-curl -sf -X POST -H 'Content-Type: application/json' -d 5 127.0.0.1:8001/types/counters/buckets/b/datatypes/visits
+post() { curl -sf -H 'Content-Type: application/json' -d "$2" "127.0.0.1:8001/$1"; }
+data_type() {
+    post cartwheel/types/create "{\"name\":\"$1s\",\"props\":{\"datatype\":\"$1\"}}"
+    post cartwheel/types/activate "{\"name\":\"$1s\"}"
+    sleep 1
+    post "types/$1s/buckets/b/datatypes/$2" "$3"
+}
+data_type counter visits 5
+# The releases that export also let values expire.
+can_export() { "$cartwheel" export --help >/dev/null 2>&1; }
+if can_export; then
+    century=3155760000
+    data_type set "k?ttl=$century" '{"add_all":["milk","eggs"]}'
+    post "types/sets/buckets/b/datatypes/k?ttl=$century" '{"remove":"eggs"}'
+    data_type map k '{"update":{"name_register":"Ann","paid_flag":"enable"}}'
+    data_type gset k '{"add_all":["rice"]}'
+    data_type hll k '{"add_all":["a","b"]}'
+    curl -sf -X PUT -H 'Content-Type: application/json' -d "{\"props\":{\"ttl\":$century}}" 127.0.0.1:8001/buckets/sessions/props
+    put -d lasting -H 'X-Riak-Meta-shop: 7' 127.0.0.1:8001/buckets/sessions/keys/lasting
+    # These expire after the files are written.
+    put -d over "$keys/expired-since?ttl=60"
+    put -d over "$keys/siblings?ttl=60"
+    post 'types/counters/buckets/b/datatypes/expired?ttl=60' 3
+    "$cartwheel" export "$here/export.jsonl" --node http://127.0.0.1:8001
+    put -d over "$keys/expired-before?ttl=1"
+fi
 put -d gone "$keys/deleted"
 # From now on, n1 stores hints for n2, and does not remove any tombstones.
 kill -9 $n2
