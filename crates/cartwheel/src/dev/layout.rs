@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use cartwheel_node::{ConfigFile, Member, Settings, create_private_directory};
 
 use super::tls;
+use crate::files::{self, Readers};
 use crate::output::quoted;
 
 const PORT_STEP: u16 = 10;
@@ -134,7 +135,7 @@ impl Node {
         create_private_directory(self.dir()).map_err(io_error)?;
         match fs::read_to_string(&self.config) {
             Ok(old) if old == text => Ok(()),
-            _ => fs::write(&self.config, text).map_err(io_error),
+            _ => files::fill(&self.config, Readers::Owner, |out| out.write_all(text.as_bytes())),
         }
     }
 
@@ -207,4 +208,23 @@ fn load(config: &Path) -> Result<ConfigFile, String> {
 
 fn config_path(dir: &Path, number: u16) -> PathBuf {
     dir.join(format!("n{number}")).join("node.toml")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_configuration_is_not_overwritten_in_place() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let write = |port| {
+            let nodes = [Node::new(dir.path(), 0, port).expect("a valid port")];
+            nodes[0].write_config(nodes[0].new_config(&nodes)).expect("written");
+            nodes[0].config.clone()
+        };
+        let earlier = fs::File::open(write(20_000)).expect("opened");
+        let config = write(21_000);
+        assert!(std::io::read_to_string(earlier).expect("read").contains(":20000"));
+        assert!(fs::read_to_string(config).expect("read").contains(":21000"));
+    }
 }
