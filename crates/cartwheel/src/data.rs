@@ -5,7 +5,7 @@ mod export;
 mod export_file;
 mod get;
 mod import;
-mod names;
+pub mod names;
 mod object;
 mod pages;
 mod write;
@@ -55,15 +55,8 @@ pub struct Args<T: clap::Args> {
     access: access::Args,
 }
 
-#[derive(clap::Args)]
-struct TypeArg {
-    /// The bucket type.
-    #[arg(long = "type", short = 't', value_name = "TYPE", default_value = "default", value_parser = name())]
-    bucket_type: UserBytes,
-}
-
 /// Parses the name of a bucket or a key, which can be any bytes.
-fn name() -> impl TypedValueParser<Value = UserBytes> {
+pub fn name() -> impl TypedValueParser<Value = UserBytes> {
     OsStringValueParser::new().try_map(|name: OsString| match name.into_vec() {
         bytes if bytes.is_empty() => Err("a name must not be empty"),
         bytes => Ok(UserBytes(bytes)),
@@ -91,7 +84,7 @@ pub fn run(command: Command) -> CommandResult {
         Command::Keys(Args { own, json, access }) => run_command(bucket::keys(&access.client()?, own, json)),
         Command::Bucket(Args { own, json, access }) => {
             let client = access.client()?;
-            own.confirm(&client)?;
+            own.check_can_confirm()?;
             run_command(bucket::run(&client, own, json))
         }
         Command::Export(Args { own, json, access }) => {

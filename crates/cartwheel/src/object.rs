@@ -1,27 +1,27 @@
 //! `cartwheel object` shows a key on each of its replicas.
 
-use std::ffi::{OsStr, OsString};
 use std::process::ExitCode;
 
+use cartwheel_node::data::UserBytes;
 use cartwheel_node::{ObjectReport, ReplicaReport, ReplicaState, VersionReport};
-use clap::builder::{OsStringValueParser, TypedValueParser};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 
 use crate::cluster::{access, client};
+use crate::data::name;
+use crate::data::names::NameArgs;
 use crate::output::{CommandResult, print_line, to_json};
 use crate::table::Table;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// The name of the bucket.
+    /// The bucket: BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
-    bucket: OsString,
+    bucket: UserBytes,
     /// The key in that bucket.
     #[arg(value_name = "KEY", value_parser = name())]
-    name: OsString,
-    /// The bucket type.
-    #[arg(long = "type", value_name = "TYPE", default_value = "default", value_parser = name())]
-    bucket_type: OsString,
+    name: UserBytes,
+    #[command(flatten)]
+    names: NameArgs,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -29,21 +29,35 @@ pub struct Args {
     access: access::Args,
 }
 
-fn name() -> impl TypedValueParser<Value = OsString> {
-    OsStringValueParser::new()
-        .try_map(|name| if name.is_empty() { Err("a name cannot be empty") } else { Ok(name) })
-}
-
 pub fn run(args: &Args) -> CommandResult {
     let node = args.access.client()?;
-    let encode = |name: &OsStr| percent_encode(name.as_encoded_bytes(), NON_ALPHANUMERIC).to_string();
-    let [bucket_type, bucket, key] = [&args.bucket_type, &args.bucket, &args.name].map(|name| encode(name));
     Ok(client::run_command(async {
-        let report: ObjectReport =
-            node.get(&format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}")).await?;
+        let report = find(&node, args).await?;
         print_line(&if args.json { to_json(&report) } else { text(&report) });
         Ok(if report.homes_agree { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }))
+}
+
+/// Reports the first meaning of the names that has versions. It sends no get, which would repair the replicas.
+async fn find(
+    node: &client::Client,
+    Args { bucket, name, names, .. }: &Args,
+) -> Result<ObjectReport, String> {
+    let mut first = None;
+    for bucket in names.buckets(bucket) {
+        for key in names.meanings(name) {
+            let [bucket_type, bucket, key] = [&bucket.bucket_type, &bucket.name, &key]
+                .map(|name| percent_encode(&name.0, NON_ALPHANUMERIC));
+            match node
+                .get::<ObjectReport>(&format!("/replicas?type={bucket_type}&bucket={bucket}&key={key}"))
+                .await
+            {
+                Ok(report) if !report.versions.is_empty() => return Ok(report),
+                other => first = first.or(Some(other)),
+            }
+        }
+    }
+    first.expect("a name has a meaning")
 }
 
 fn text(report: &ObjectReport) -> String {

@@ -153,7 +153,7 @@ impl Client {
         if response.status().is_success() { Ok(text) } else { Err(format!("{self}: {text}")) }
     }
 
-    fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, String> {
+    pub fn decode<T: DeserializeOwned>(&self, response: &Response<Bytes>) -> Result<T, String> {
         if !response.status().is_success() {
             return Err(self.failure(response));
         }
@@ -161,7 +161,7 @@ impl Client {
         serde_json::from_slice(response.body()).map_err(unexpected)
     }
 
-    async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+    pub async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Response<Bytes>, String> {
         self.send_with(method, path, &[(CONTENT_TYPE.as_str(), "application/json")], body).await
     }
 

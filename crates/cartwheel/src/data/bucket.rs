@@ -9,13 +9,13 @@ use http::Method;
 use indicatif::{HumanBytes, ProgressBar};
 use serde_json::json;
 
-use super::names::{no_keys, split_printed};
+use super::name;
+use super::names::{Bucket, NameArgs, Presence, find, listed, warn};
 use super::object::bucket_path;
 use super::pages::Pages;
-use super::{TypeArg, bucket_name, name};
 use crate::cluster::client::Client;
 use crate::cluster::members;
-use crate::output::{counted, print_progress, print_success, spinner, to_json};
+use crate::output::{counted, print_progress, print_success, report_bad_input, spinner, to_json};
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -27,7 +27,7 @@ pub struct Args {
 #[derive(clap::Subcommand)]
 enum Command {
     /// List the buckets of a type that have keys.
-    List(TypeArg),
+    List(NameArgs),
     /// Count the keys of a bucket, and the bytes of their values. This reads every key.
     Size(BucketArgs),
     /// Delete all keys of a bucket, and then its properties. Keys that are written meanwhile may stay.
@@ -42,11 +42,14 @@ enum Command {
 
 #[derive(clap::Args)]
 struct BucketArgs {
-    /// The bucket.
+    /// The bucket: BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
     bucket: UserBytes,
     #[command(flatten)]
-    of_type: TypeArg,
+    names: NameArgs,
+    /// Fail if the bucket has neither keys nor properties. Otherwise it counts as empty, with a warning.
+    #[arg(long)]
+    must_exist: bool,
 }
 
 #[derive(clap::Args)]
@@ -69,39 +72,34 @@ enum ListForm {
 }
 
 impl BucketArgs {
-    async fn split_printed(&self, client: &Client) -> Option<Self> {
-        let (bucket_type, bucket) = split_printed(client, &self.of_type.bucket_type, &self.bucket).await?;
-        Some(Self { bucket, of_type: TypeArg { bucket_type } })
-    }
-
-    fn warn_of_no_keys(&self) {
-        print_progress(&format!("cartwheel: warning: {}", no_keys(&self.of_type.bucket_type, &self.bucket)));
-    }
-
-    fn request(&self) -> PageRequest {
-        PageRequest::first(self.of_type.bucket_type.clone(), Some(self.bucket.clone()))
-    }
-
-    fn name(&self) -> String {
-        bucket_name(&self.of_type.bucket_type, &self.bucket)
+    async fn find(&self, client: &Client) -> Result<Bucket, String> {
+        let bucket = self.names.find_bucket(client, &self.bucket).await;
+        if self.must_exist && bucket.presence(client).await? == Presence::Absent {
+            return Err(bucket.no_keys());
+        }
+        Ok(bucket)
     }
 }
 
 impl Args {
-    pub fn confirm(&self, client: &Client) -> Result<(), String> {
-        let Command::Delete { target, yes: false } = &self.command else { return Ok(()) };
-        let name = target.name();
-        if !io::stdin().is_terminal() {
-            return Err(format!("this deletes all keys of {name} for good; add --yes to do that"));
+    pub fn check_can_confirm(&self) -> Result<(), String> {
+        match &self.command {
+            Command::Delete { target, yes: false } if !io::stdin().is_terminal() => {
+                let name = target.names.literal(&target.bucket);
+                Err(format!("this deletes all keys of {name} for good; add --yes to do that"))
+            }
+            _ => Ok(()),
         }
-        print_progress(&format!(
-            "This deletes all keys of {name} at {client} for good. To go on, type {name}"
-        ));
-        let mut answer = String::new();
-        let is_confirmed =
-            io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == name;
-        is_confirmed.then_some(()).ok_or_else(|| "that is another name; nothing was deleted".to_owned())
     }
+}
+
+fn is_confirmed(client: &Client, bucket: &Bucket) -> bool {
+    let words = bucket.in_words();
+    print_progress(&format!(
+        "This deletes all keys of {words} at {client} for good. To go on, type {bucket}"
+    ));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer).is_ok() && answer.trim_end_matches(['\r', '\n']) == bucket.to_string()
 }
 
 pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCode, String> {
@@ -110,56 +108,65 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
         (_, true) => ListForm::Null,
         _ => ListForm::Lines,
     };
-    let target = args.target.split_printed(client).await.unwrap_or(args.target);
-    let request = PageRequest { prefix: args.prefix.clone(), ..target.request() };
-    if list(Pages::new(client, "keys", request), form).await? == 0 && args.prefix.is_none() {
-        target.warn_of_no_keys();
+    let bucket = args.target.find(client).await?;
+    let mut request = bucket.request();
+    if let Some(prefix) = &args.prefix {
+        let prefixes = args.target.names.meanings(prefix).into_iter();
+        let requests = prefixes.map(|prefix| PageRequest { prefix: Some(prefix), ..bucket.request() });
+        request = find(requests.collect(), async |request| listed(client, "keys", request).await).await;
+    }
+    if list(Pages::new(client, "keys", request), form).await? == 0
+        && (args.prefix.is_none() || listed(client, "keys", &bucket.request()).await == Ok(Presence::Absent))
+    {
+        warn(&bucket.no_keys());
     }
     Ok(ExitCode::SUCCESS)
 }
 
 pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<ExitCode, String> {
     let (target, size, warnings, text) = match command {
-        Command::List(TypeArg { bucket_type }) => {
+        Command::List(names) => {
+            let bucket_type = names.find_type(client).await.unwrap_or_else(UserBytes::default_type);
             let pages = Pages::new(client, "buckets", PageRequest::first(bucket_type, None));
             list(pages, if json { ListForm::Json } else { ListForm::Lines }).await?;
             return Ok(ExitCode::SUCCESS);
         }
         Command::Size(target) => {
-            let target = target.split_printed(client).await.unwrap_or(target);
+            let target = target.find(client).await?;
             let mut size = BucketSize::default();
             add_pages(Pages::new(client, "size", target.request()), "counted", &mut size).await?;
             let BucketSize { keys, keys_with_siblings, bytes } = size;
-            let (name, keys) = (target.name(), counted(keys as usize, "key"));
+            let (name, keys) = (target.to_string(), counted(keys as usize, "key"));
             let text = format!(
                 "{name} has {keys}, {keys_with_siblings} with siblings; the values take {}",
                 HumanBytes(bytes)
             );
             (target, size, None, text)
         }
-        Command::Delete { target, .. } => {
-            // Otherwise the repetition of a command could delete a second bucket.
-            if let Some(BucketArgs { bucket, of_type: TypeArg { bucket_type } }) =
-                target.split_printed(client).await
-            {
-                return Err(format!(
-                    "nothing was deleted; name this bucket as {bucket} with --type {bucket_type}"
-                ));
+        Command::Delete { target: args, yes } => {
+            let target = args.find(client).await?;
+            // A deleted bucket leaves no trace, so the repetition of a command could delete a second one.
+            if yes && args.names.reading.is_none() && target != args.names.literal(&args.bucket) {
+                let words = target.in_words();
+                return Err(format!("nothing was deleted; if you mean {words}, add --names printed"));
+            }
+            if !yes && !is_confirmed(client, &target) {
+                return Ok(report_bad_input(&"that is another name; nothing was deleted"));
             }
             let warnings = members::doubts_about_listings(client).await;
             let size = delete(client, &target).await?;
-            let (name, keys) = (target.name(), counted(size.keys as usize, "key"));
+            let (name, keys) = (target.to_string(), counted(size.keys as usize, "key"));
             let text =
                 format!("deleted {keys} of {name} with {}, and reset its properties", HumanBytes(size.bytes));
             (target, size, Some(warnings), text)
         }
     };
     if size.keys == 0 {
-        target.warn_of_no_keys();
+        warn(&target.no_keys());
     }
     let mut report = json!(size);
-    report["type"] = json!(target.of_type.bucket_type);
-    report["bucket"] = json!(target.bucket);
+    report["type"] = json!(target.bucket_type);
+    report["bucket"] = json!(target.name);
     if let Some(warnings) = warnings {
         members::warn_of_missed_keys(&warnings);
         report["warnings"] = json!(warnings);
@@ -168,7 +175,7 @@ pub async fn run(client: &Client, Args { command }: Args, json: bool) -> Result<
 }
 
 /// The properties go last, because they say where the keys are.
-async fn delete(client: &Client, target: &BucketArgs) -> Result<BucketSize, String> {
+async fn delete(client: &Client, target: &Bucket) -> Result<BucketSize, String> {
     let mut size = BucketSize::default();
     let deleted = add_pages(Pages::new(client, "delete", target.request()), "deleted", &mut size).await;
     let keys = counted(size.keys as usize, "key");
@@ -176,7 +183,7 @@ async fn delete(client: &Client, target: &BucketArgs) -> Result<BucketSize, Stri
         0 => why,
         _ => format!("{why}; at least {keys} were deleted, and the same command deletes the rest"),
     })?;
-    let path = bucket_path(&target.of_type.bucket_type, &target.bucket) + "/props";
+    let path = bucket_path(&target.bucket_type, &target.name) + "/props";
     let why = match client.send_with(Method::DELETE, &path, &[], Bytes::new()).await {
         Ok(response) if response.status().is_success() => return Ok(size),
         Ok(response) => client.failure_of_riak(&response),

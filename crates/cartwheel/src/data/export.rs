@@ -8,7 +8,7 @@ use indicatif::HumanBytes;
 use serde::Serialize;
 
 use super::export_file::{Writer, is_standard_stream};
-use super::names::{no_keys, split_printed};
+use super::names::{Bucket, NameArgs, Reading};
 use super::pages::Pages;
 use super::{bucket_name, name};
 use crate::cluster::client::Client;
@@ -27,6 +27,9 @@ pub struct Args {
     /// The type of that bucket. Without --bucket, export only the buckets of this type.
     #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
     bucket_type: Option<UserBytes>,
+    /// How to read names. Without this, a name is literal, unless only what is printed so exists.
+    #[arg(long, value_name = "HOW")]
+    names: Option<Reading>,
 }
 
 #[derive(Default, Serialize)]
@@ -69,13 +72,15 @@ pub async fn run(client: &Client, file: Writer, mut args: Args, json: bool) -> R
 }
 
 async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Exported, String> {
-    if let (None, Some(name)) = (&args.bucket_type, &args.bucket)
-        && let Some(parts) = split_printed(client, &UserBytes::default_type(), name).await
-    {
-        (args.bucket_type, args.bucket) = Some(parts).unzip();
-    }
-    let only_type =
-        args.bucket_type.clone().or_else(|| args.bucket.as_ref().map(|_| UserBytes::default_type()));
+    let names = NameArgs { bucket_type: args.bucket_type.clone(), reading: args.names };
+    let only_type = match &mut args.bucket {
+        Some(name) => {
+            let found = names.find_bucket(client, name).await;
+            *name = found.name;
+            Some(found.bucket_type)
+        }
+        None => names.find_type(client).await,
+    };
     let mut props: Vec<PropsLine> = client.get("/cartwheel/props").await?;
     props.retain(|line| {
         only_type.as_ref().is_none_or(|only| line.bucket_type == *only)
@@ -110,7 +115,7 @@ async fn export(client: &Client, args: &mut Args, mut file: Writer) -> Result<Ex
                     bar.set_message(format!(", {}, at {name}", HumanBytes(file.bytes)));
                 }
                 if needs_keys && exported.keys == 0 {
-                    return Err(no_keys(&bucket_type, &bucket));
+                    return Err(Bucket { bucket_type, name: bucket }.no_keys());
                 }
                 exported.buckets += usize::from(exported.keys > keys_before);
             }

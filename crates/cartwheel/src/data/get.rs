@@ -9,7 +9,7 @@ use cartwheel_node::data::UserBytes;
 use http::Method;
 use serde_json::{Map, Value, json};
 
-use super::object::{KeyArgs, NOT_FOUND, Object, header, homes, query, quorum};
+use super::object::{KeyArgs, NOT_FOUND, Object, Target, header, homes, query, quorum};
 use crate::cluster::client::Client;
 use crate::output::{print_line, print_progress, to_json};
 
@@ -29,6 +29,7 @@ pub struct Args {
 }
 
 pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode, String> {
+    let target = &target.find(client).await;
     let query = query("r", r.as_deref());
     let mut object = target.read(client, &query).await?;
     if let Some(vtag) = vtag {
@@ -67,7 +68,7 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
 
 async fn read_data_type(
     client: &Client,
-    target: &KeyArgs,
+    target: &Target,
     query: &str,
 ) -> Result<(Value, Option<u8>), String> {
     let path = target.path(if target.is_typed() { "datatypes" } else { "counters" }) + query;

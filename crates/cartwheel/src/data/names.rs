@@ -1,31 +1,219 @@
-//! Finds the bucket that a user means. Commands print `TYPE/BUCKET`, but the name of a bucket can contain a slash too.
+//! Finds the bucket or key that a user means. Commands print `TYPE/BUCKET` and escapes, but a name can contain slashes and
+//! backslashes too. So a name is literal, unless the cluster has nothing of that name, and has something that is printed so.
 
-use cartwheel_node::data::{PageRequest, UserBytes};
+use std::fmt;
 
-use super::bucket_name;
-use super::pages::Pages;
+use cartwheel_node::data::{Page, PageRequest, PropsLine, UserBytes};
+use http::Method;
+use serde_json::json;
+
+use super::{bucket_name, name};
 use crate::cluster::client::Client;
+use crate::output::print_progress;
 
-/// Splits `TYPE/BUCKET` if that bucket has keys, and the one of the default type with this whole name has none.
-pub async fn split_printed(
-    client: &Client,
-    bucket_type: &UserBytes,
-    name: &UserBytes,
-) -> Option<(UserBytes, UserBytes)> {
-    let at = name.0.iter().position(|byte| *byte == b'/')?;
-    let parts = (name.0[..at].into(), name.0[at + 1..].into());
-    let is_printed = *bucket_type == UserBytes::default_type()
-        && !has_keys(client, bucket_type, name).await?
-        && has_keys(client, &parts.0, &parts.1).await?;
-    is_printed.then_some(parts)
+#[derive(Clone, clap::Args)]
+pub struct NameArgs {
+    /// The bucket type, if it is not the default one.
+    #[arg(long = "type", short = 't', value_name = "TYPE", value_parser = name())]
+    pub bucket_type: Option<UserBytes>,
+    /// How to read names. Without this, a name is literal, unless only what is printed so exists.
+    #[arg(long = "names", value_name = "HOW")]
+    pub reading: Option<Reading>,
 }
 
-async fn has_keys(client: &Client, bucket_type: &UserBytes, bucket: &UserBytes) -> Option<bool> {
-    let mut pages = Pages::new(client, "keys", PageRequest::first(bucket_type.clone(), Some(bucket.clone())));
-    Some(!pages.next::<Vec<UserBytes>>().await.ok()??.is_empty())
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Reading {
+    /// Byte for byte.
+    Literal,
+    /// With TYPE/BUCKET, and escapes such as \n and \xff.
+    Printed,
 }
 
-pub fn no_keys(bucket_type: &UserBytes, bucket: &UserBytes) -> String {
-    let name = bucket_name(bucket_type, bucket);
-    format!("there is no bucket {name} with keys; `cartwheel bucket list` shows those of each --type")
+#[derive(Clone, PartialEq, Eq)]
+pub struct Bucket {
+    pub bucket_type: UserBytes,
+    pub name: UserBytes,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Presence {
+    Present,
+    Absent,
+    NoType,
+    /// The user may not ask.
+    Hidden,
+}
+
+impl NameArgs {
+    pub fn literal(&self, name: &UserBytes) -> Bucket {
+        let bucket_type = self.bucket_type.clone().unwrap_or_else(UserBytes::default_type);
+        Bucket { bucket_type, name: name.clone() }
+    }
+
+    /// Returns the buckets that `name` can mean. The first one that exists is meant, or else the very first.
+    pub fn buckets(&self, name: &UserBytes) -> Vec<Bucket> {
+        let literal = self.literal(name);
+        let whole = Bucket { bucket_type: unescaped(&literal.bucket_type), name: unescaped(name) };
+        let split = whole.split().filter(|_| self.bucket_type.is_none());
+        self.choose([literal, whole].into_iter().chain(split).collect())
+    }
+
+    /// This is like [`Self::buckets`], for the name of anything else.
+    pub fn meanings(&self, name: &UserBytes) -> Vec<UserBytes> {
+        self.choose(vec![name.clone(), unescaped(name)])
+    }
+
+    fn choose<T: PartialEq>(&self, mut meanings: Vec<T>) -> Vec<T> {
+        match self.reading {
+            None => meanings.dedup(),
+            Some(Reading::Literal) => meanings.truncate(1),
+            Some(Reading::Printed) => return Vec::from_iter(meanings.pop()),
+        }
+        meanings
+    }
+
+    pub async fn find_bucket(&self, client: &Client, name: &UserBytes) -> Bucket {
+        find(self.buckets(name), async |bucket| bucket.presence(client).await).await
+    }
+
+    pub async fn find_type(&self, client: &Client) -> Option<UserBytes> {
+        let presence = async |name: &UserBytes| {
+            let found = listed(client, "buckets", &PageRequest::first(name.clone(), None)).await?;
+            Ok(if found == Presence::Absent { Presence::Present } else { found })
+        };
+        Some(find(self.meanings(self.bucket_type.as_ref()?), presence).await)
+    }
+}
+
+/// Chooses among the meanings of a name, of which the first is the literal one. In doubt, that stays.
+pub async fn find<T>(mut meanings: Vec<T>, presence: impl AsyncFn(&T) -> Result<Presence, String>) -> T {
+    let search = async {
+        // The literal meaning is asked last, because an unknown type answers without a listing.
+        for (index, printed) in meanings.iter().enumerate().skip(1) {
+            if presence(printed).await? == Presence::Present {
+                let is_free = matches!(presence(&meanings[0]).await?, Presence::Absent | Presence::NoType);
+                return Ok(if is_free { index } else { 0 });
+            }
+        }
+        Ok(0)
+    };
+    let index = search.await.unwrap_or_else(|why: String| {
+        warn(&format!("a name is taken literally, because it could not be looked up: {why}"));
+        0
+    });
+    meanings.swap_remove(index)
+}
+
+/// `what` is `keys` or `buckets`.
+pub async fn listed(client: &Client, what: &str, request: &PageRequest) -> Result<Presence, String> {
+    let (path, body) = (format!("/cartwheel/data/{what}"), json!(request).to_string());
+    let response = client.send(Method::POST, &path, body.into()).await?;
+    Ok(match response.status().as_u16() {
+        403 => Presence::Hidden,
+        404 => Presence::NoType,
+        _ if client.decode::<Page<Vec<UserBytes>>>(&response)?.found.is_empty() => Presence::Absent,
+        _ => Presence::Present,
+    })
+}
+
+pub fn warn(text: &str) {
+    print_progress(&format!("cartwheel: warning: {text}"));
+}
+
+impl Bucket {
+    /// No command prints the default type, or an empty name.
+    fn split(&self) -> Option<Self> {
+        let at = self.name.0.iter().position(|byte| *byte == b'/')?;
+        let split = Self { bucket_type: self.name.0[..at].into(), name: self.name.0[at + 1..].into() };
+        (at > 0 && split.is_typed() && !split.name.0.is_empty()).then_some(split)
+    }
+
+    pub fn is_typed(&self) -> bool {
+        self.bucket_type != UserBytes::default_type()
+    }
+
+    pub fn request(&self) -> PageRequest {
+        PageRequest::first(self.bucket_type.clone(), Some(self.name.clone()))
+    }
+
+    /// A bucket exists if it has keys or properties. Only administrators can list the latter.
+    pub async fn presence(&self, client: &Client) -> Result<Presence, String> {
+        let found = listed(client, "keys", &self.request()).await?;
+        if found != Presence::Absent {
+            return Ok(found);
+        }
+        let response = client.send(Method::GET, "/cartwheel/props", bytes::Bytes::new()).await?;
+        let is_own =
+            |it: &PropsLine| it.bucket_type == self.bucket_type && it.bucket.as_ref() == Some(&self.name);
+        let has_props = response.status() != 403 && client.decode::<Vec<_>>(&response)?.iter().any(is_own);
+        Ok(if has_props { Presence::Present } else { found })
+    }
+
+    /// Unlike the printed name, this tells the type from a part of the name.
+    pub fn in_words(&self) -> String {
+        format!("the bucket {} of the type {}", self.name, self.bucket_type)
+    }
+
+    pub fn no_keys(&self) -> String {
+        format!("there is no bucket {self} with keys; `cartwheel bucket list` shows those of each --type")
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&bucket_name(&self.bucket_type, &self.name))
+    }
+}
+
+/// A name that no command can have escaped stays as it is.
+fn unescaped(name: &UserBytes) -> UserBytes {
+    str::from_utf8(&name.0).ok().and_then(unescape).map_or_else(|| name.clone(), UserBytes)
+}
+
+fn unescape(mut text: &str) -> Option<Vec<u8>> {
+    let hex = |digits: &str| u32::from_str_radix(digits, 16).ok().filter(|_| !digits.starts_with('+'));
+    let mut bytes = Vec::new();
+    while let Some((plain, escape)) = text.split_once('\\') {
+        bytes.extend(plain.bytes());
+        let (kind, digits);
+        (kind, text) = escape.split_at_checked(1)?;
+        match kind {
+            "\\" | "'" | "\"" => bytes.extend(kind.bytes()),
+            "0" => bytes.push(0),
+            "t" => bytes.push(b'\t'),
+            "n" => bytes.push(b'\n'),
+            "r" => bytes.push(b'\r'),
+            "x" => {
+                (digits, text) = text.split_at_checked(2)?;
+                bytes.push(hex(digits)? as u8);
+            }
+            "u" => {
+                (digits, text) =
+                    text.strip_prefix('{').map_or(text.split_at_checked(4), |it| it.split_once('}'))?;
+                bytes.extend(char::from_u32(hex(digits)?)?.to_string().bytes());
+            }
+            _ => return None,
+        }
+    }
+    bytes.extend(text.bytes());
+    Some(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_printed_form_leads_back_to_its_name() {
+        for byte in 0..=u8::MAX {
+            let name = UserBytes(["C:\\new ä\u{9b}\\".as_bytes(), &[byte], b"0"].concat());
+            for printed in [name.to_string(), name.0.escape_ascii().to_string()] {
+                assert_eq!(unescape(&printed).as_ref(), Some(&name.0), "{printed}");
+            }
+        }
+        assert_eq!(unescape(r"\0\u{202e}\u001b0"), Some("\0\u{202e}\x1b0".into()));
+        for text in [r"a\", r"\ä", r"\d", r"\x1", r"\x+1", r"\u{d800}", r"\u{1"] {
+            assert_eq!(unescape(text), None, "{text}");
+        }
+    }
 }

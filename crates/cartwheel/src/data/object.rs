@@ -7,7 +7,8 @@ use http::{HeaderMap, Method, Response};
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use serde_json::{Value, json};
 
-use super::{TypeArg, bucket_name, name};
+use super::name;
+use super::names::{Bucket, NameArgs, Presence, find, warn};
 use crate::cluster::client::Client;
 
 /// The exit status if a key has no value.
@@ -15,14 +16,20 @@ pub const NOT_FOUND: u8 = 3;
 
 #[derive(clap::Args)]
 pub struct KeyArgs {
-    /// The bucket.
+    /// The bucket: BUCKET or TYPE/BUCKET.
     #[arg(value_parser = name())]
     bucket: UserBytes,
     /// The key.
     #[arg(value_name = "KEY", value_parser = name())]
     name: UserBytes,
     #[command(flatten)]
-    of_type: TypeArg,
+    names: NameArgs,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+pub struct Target {
+    bucket: Bucket,
+    name: UserBytes,
 }
 
 pub struct Object {
@@ -56,19 +63,68 @@ pub fn query(name: &str, quorum: Option<&str>) -> String {
     quorum.map(|quorum| format!("?{name}={quorum}")).unwrap_or_default()
 }
 
-impl std::fmt::Display for KeyArgs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", bucket_name(&self.of_type.bucket_type, &self.bucket), self.name)
+impl KeyArgs {
+    fn literal(&self) -> Target {
+        Target { bucket: self.names.literal(&self.bucket), name: self.name.clone() }
+    }
+
+    pub async fn find(&self, client: &Client) -> Target {
+        let bucket = self.names.find_bucket(client, &self.bucket).await;
+        let found = self.find_in(client, &bucket).await;
+        let literal = self.names.literal(&self.bucket);
+        if self.names.reading.is_some() || bucket == literal {
+            return found;
+        }
+        // A listing shows no tombstones, and can miss a new key.
+        let presence = async |key: &Target| {
+            if key.bucket == bucket { Ok(Presence::Present) } else { key.presence(client).await }
+        };
+        find(vec![self.find_in(client, &literal).await, found], presence).await
+    }
+
+    async fn find_in(&self, client: &Client, bucket: &Bucket) -> Target {
+        let keys =
+            self.names.meanings(&self.name).into_iter().map(|name| Target { bucket: bucket.clone(), name });
+        find(keys.collect(), async |key: &Target| key.presence(client).await).await
+    }
+
+    /// Says so if the write goes elsewhere than to the literal name.
+    pub async fn find_for_write(&self, client: &Client) -> Target {
+        let found = self.find(client).await;
+        if self.names.reading.is_none() && found != self.literal() {
+            let (key, bucket) = (&found.name, found.bucket.in_words());
+            warn(&format!(
+                "the names are read as printed: {key} in {bucket}; --names chooses how they are read"
+            ));
+        }
+        found
+    }
+
+    /// A new bucket whose name begins with a type is rarely meant, and hides the bucket of that type from then on.
+    pub async fn warn_of_new_lookalike(&self, client: &Client, Target { bucket, .. }: &Target) {
+        if let Some(typed) = self.names.buckets(&self.bucket).pop()
+            && typed.bucket_type != bucket.bucket_type
+            && matches!(typed.presence(client).await, Ok(Presence::Absent | Presence::Present))
+            && bucket.presence(client).await == Ok(Presence::Absent)
+        {
+            warn(&format!("this begins {}; --names printed selects {}", bucket.in_words(), typed.in_words()));
+        }
     }
 }
 
-impl KeyArgs {
+impl std::fmt::Display for Target {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.bucket, self.name)
+    }
+}
+
+impl Target {
     pub fn is_typed(&self) -> bool {
-        self.of_type.bucket_type != UserBytes::default_type()
+        self.bucket.is_typed()
     }
 
     pub fn bucket_path(&self) -> String {
-        bucket_path(&self.of_type.bucket_type, &self.bucket)
+        bucket_path(&self.bucket.bucket_type, &self.bucket.name)
     }
 
     /// `kind` is `keys`, `datatypes` or `counters`.
@@ -78,8 +134,8 @@ impl KeyArgs {
 
     /// Returns `fields` with the names of the key.
     pub fn json(&self, mut fields: Value) -> Value {
-        fields["type"] = json!(self.of_type.bucket_type);
-        fields["bucket"] = json!(self.bucket);
+        fields["type"] = json!(self.bucket.bucket_type);
+        fields["bucket"] = json!(self.bucket.name);
         fields["key"] = json!(self.name);
         fields
     }
@@ -99,6 +155,16 @@ impl KeyArgs {
             403 | 406 | 500 => Ok(None),
             _ => Object::of(client, &response).map(Some),
         }
+    }
+
+    /// A tombstone counts, so that the repetition of a delete does not move on to another key.
+    async fn presence(&self, client: &Client) -> Result<Presence, String> {
+        let response = self.send_get(client, "?fill=never").await?;
+        Ok(match response.status().as_u16() {
+            403 => Presence::Hidden,
+            404 if !is_not_found(&response) => Presence::NoType,
+            _ => Object::of(client, &response)?.vclock.map_or(Presence::Absent, |_| Presence::Present),
+        })
     }
 
     async fn send_get(&self, client: &Client, query: &str) -> Result<Response<Bytes>, String> {

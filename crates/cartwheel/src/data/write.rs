@@ -11,7 +11,7 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 
-use super::object::{KeyArgs, NOT_FOUND, is_not_found, query, quorum};
+use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
 use crate::cluster::client::Client;
 use crate::output::{counted, print_line, print_progress, print_success, to_json};
 
@@ -106,6 +106,8 @@ impl PutArgs {
 
 pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> Result<ExitCode, String> {
     let PutArgs { target, options: WriteArgs { vclock, w }, .. } = args;
+    let target = &target.find_for_write(client).await;
+    args.target.warn_of_new_lookalike(client, target).await;
     let (mut vclock, mut replaced) = (vclock.clone(), None);
     let mut datatype = datatype_of_bucket(client, target).await?;
     if vclock.is_none() && !args.blind {
@@ -147,7 +149,7 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
 }
 
 /// Returns `None` also if the user may not read the properties.
-async fn datatype_of_bucket(client: &Client, target: &KeyArgs) -> Result<Option<String>, String> {
+async fn datatype_of_bucket(client: &Client, target: &Target) -> Result<Option<String>, String> {
     if !target.is_typed() {
         return Ok(None);
     }
@@ -158,15 +160,16 @@ async fn datatype_of_bucket(client: &Client, target: &KeyArgs) -> Result<Option<
 }
 
 pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<ExitCode, String> {
-    let DeleteArgs { target, options: WriteArgs { vclock, .. } } = args;
+    let DeleteArgs { target, options: WriteArgs { vclock, w } } = args;
+    let target = &target.find_for_write(client).await;
     let found = match vclock {
         Some(_) => None,
         None => target.read_for_delete(client).await.map_err(|why| format!("{why}; nothing was deleted"))?,
     };
     let is_deleted = match found {
         Some(found) if found.versions.is_empty() => false,
-        Some(found) => send_delete(client, args, found.vclock.as_deref()).await?,
-        None => send_delete(client, args, vclock.as_deref()).await?,
+        Some(found) => send_delete(client, target, w.as_deref(), found.vclock.as_deref()).await?,
+        None => send_delete(client, target, w.as_deref(), vclock.as_deref()).await?,
     };
     if json {
         print_line(&to_json(&target.json(json!({ "deleted": is_deleted }))));
@@ -180,9 +183,14 @@ pub async fn delete(client: &Client, args: &DeleteArgs, json: bool) -> Result<Ex
 }
 
 /// Returns `false` if the node has read the key itself, and found no value.
-async fn send_delete(client: &Client, args: &DeleteArgs, vclock: Option<&str>) -> Result<bool, String> {
+async fn send_delete(
+    client: &Client,
+    target: &Target,
+    w: Option<&str>,
+    vclock: Option<&str>,
+) -> Result<bool, String> {
     let headers = Vec::from_iter(vclock.map(|vclock| ("x-riak-vclock", vclock)));
-    let path = args.target.path("keys") + &query("w", args.options.w.as_deref());
+    let path = target.path("keys") + &query("w", w);
     let response = client.send_with(Method::DELETE, &path, &headers, Bytes::new()).await?;
     if !response.status().is_success() && !is_not_found(&response) {
         return Err(with_doubt(client.failure_of_riak(&response), &response));

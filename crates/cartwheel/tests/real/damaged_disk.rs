@@ -175,7 +175,9 @@ fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     wait_until("n1 has saved the cluster's state", || cluster.nodes[0].data().join("cluster").exists());
     assert!(read_back(&[]).contains("stop the node first"));
     cluster.nodes[0].terminate();
-    assert!(read_back(&["--bucket", "other"]).contains("has got 0 keys"));
+    let unknown = read_back(&["--bucket", "other"]);
+    assert!(unknown.contains("has got 0 keys") && unknown.contains("has no bucket other"), "{unknown}");
+    assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("lacks 20 keys"));
     let listed = read_back(&["--dry-run"]);
     assert!(listed.contains("missing carts/cart-7\n") && listed.contains("lacks 20 keys"), "{listed}");
     assert!(read_back(&[]).contains("has got 20 keys"));

@@ -189,9 +189,48 @@ fn a_bucket_is_found_by_its_printed_name_and_an_unknown_one_replaces_no_export()
     assert!(run(node, &["keys", "orders"], 0).1.contains("no bucket orders"));
     run(node, &["bucket", "delete", "app/orders", "--yes"], 1);
     assert_eq!(run(node, &["keys", "app/orders"], 0).0, "o1\n");
-    run(node, &["put", "app/orders", "untyped", "v"], 0);
+    run(node, &["put", "app/orders", "untyped", "v", "--type", "default"], 0);
     assert_eq!(run(node, &["keys", "app/orders"], 0).0, "untyped\n");
     assert!(!run(node, &["import", "\x1b[31m"], 2).1.contains('\x1b'));
+}
+
+#[test]
+fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
+    let cluster = Cluster::of_size(1, |_| String::new());
+    let node = &cluster.nodes[0];
+    let run = |line: &str, status| run(node, &Vec::from_iter(line.split(' ')), status);
+    create_type(&cluster, "app", &json!({}));
+    assert_eq!(run(r"put app/b\xff k\\n\0 one --names printed", 0).1, "");
+    assert_eq!(run("bucket list -t app", 0).0.trim(), r"b\xff");
+    assert_eq!(run(r"keys app/b\xff --prefix k\\n", 0).0.trim(), r"k\\n\x00");
+    assert!(run(r"put app/b\xff k\\n\x00 two", 0).1.contains("read as printed"));
+    assert_eq!(run(r"get -t app b\xff k\\n\x00", 0).0, "two");
+    assert!(run(r"object app/b\xff k\\n\0", 0).0.contains("two"));
+    run(r"delete app/b\xff k\\n\x00", 0);
+
+    for names in ["app/b k", r"b k\n"] {
+        run(&format!("put {names} printed --names printed"), 0);
+        run(&format!("put {names} old --names literal"), 0);
+        assert_eq!(run(&format!("put {names} literal"), 0).1, "");
+        assert_eq!(run(&format!("get {names}"), 0).0, "literal");
+        run(&format!("delete {names}"), 0);
+        run(&format!("delete {names}"), 3);
+        assert_eq!(run(&format!("get {names} --names printed"), 0).0, "printed");
+    }
+    set_props(node, "app%2Fb", &json!({ "w": 1 }));
+    assert_eq!(run("keys app/b --must-exist", 0).0, "");
+    run("bucket delete app/b --yes", 0);
+    assert!(run("bucket delete app/b --yes", 1).1.contains("nothing was deleted"));
+    assert!(run("bucket delete app/b --yes --names printed", 0).0.contains("1 key"));
+
+    for command in ["keys", "keys --prefix k", "bucket size", "bucket delete --yes"] {
+        assert!(run(&format!("{command} app/b"), 0).1.contains("no bucket app/b"));
+        run(&format!("{command} app/b --must-exist"), 1);
+        run(&format!("{command} b --type none"), 1);
+    }
+    assert!(run("put app/new k v", 0).1.contains("app/new of the type default"));
+    assert_eq!(run(r"put logs/new C:\new v", 0).1, "");
+    assert_eq!(run("keys logs/new -0 --names literal", 0).0, "C:\\new\0");
 }
 
 #[test]

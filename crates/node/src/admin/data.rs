@@ -65,11 +65,16 @@ impl UserBytes {
 }
 
 /// Escapes control characters and invalid UTF-8, so that the text cannot steer a terminal. `{:#}` keeps line feeds and tabs.
+/// Otherwise, a text with escapes has its backslashes doubled, so that it can be read back.
 impl fmt::Display for UserBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let keeps_backslashes =
+            f.alternate() || str::from_utf8(&self.0).is_ok_and(|text| !text.contains(char::is_control));
         for chunk in self.0.utf8_chunks() {
             for letter in chunk.valid().chars() {
-                if !letter.is_control() || (f.alternate() && matches!(letter, '\n' | '\t')) {
+                if letter == '\\' && !keeps_backslashes {
+                    f.write_str(r"\\")?;
+                } else if !letter.is_control() || (f.alternate() && matches!(letter, '\n' | '\t')) {
                     f.write_char(letter)?;
                 } else {
                     write!(f, "{}", letter.encode_utf8(&mut [0; 4]).as_bytes().escape_ascii())?;
