@@ -31,15 +31,22 @@ pub struct Args {
 pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -> Result<ExitCode, String> {
     let target = &target.find(client).await;
     let query = query("r", r.as_deref());
-    let mut object = target.read(client, &query).await?;
-    if let Some(vtag) = vtag {
-        object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
-    }
+    let read = async || {
+        let mut object = target.read(client, &query).await?;
+        if let Some(vtag) = vtag {
+            object.versions.retain(|version| vtag_of(version) == vtag && !is_deleted(version));
+        }
+        Ok::<_, String>(object)
+    };
+    let mut object = read().await?;
     if let (Some(kind), 1) = (object.datatype(), object.versions.len()) {
-        let (value, homes) = read_data_type(client, target, &query).await?;
-        let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
-        print_line(&if json { to_json(&target.json(all)) } else { to_json(&value) });
-        return Ok(ExitCode::SUCCESS);
+        if let Some((value, homes)) = read_data_type(client, target, &query).await? {
+            let all = json!({ "vclock": object.vclock, "datatype": kind, "value": value, "homes": homes });
+            print_line(&if json { to_json(&target.json(all)) } else { to_json(&value) });
+            return Ok(ExitCode::SUCCESS);
+        }
+        // A data type may have been deleted meanwhile.
+        object = read().await?;
     }
     let Object { vclock, versions, homes } = object;
     if json {
@@ -66,18 +73,21 @@ pub async fn run(client: &Client, Args { target, vtag, r }: &Args, json: bool) -
     }
 }
 
-async fn read_data_type(
+/// `None`: the key has no data type. A plain value can have the media type of one.
+pub async fn read_data_type(
     client: &Client,
     target: &Target,
     query: &str,
-) -> Result<(Value, Option<u8>), String> {
+) -> Result<Option<(Value, Option<u8>)>, String> {
     let path = target.path(if target.is_typed() { "datatypes" } else { "counters" }) + query;
     let response = client.send_with(Method::GET, &path, &[], Bytes::new()).await?;
     match serde_json::from_slice::<Value>(response.body()) {
         Ok(mut read) if response.status() == 200 && target.is_typed() => {
-            Ok((read["value"].take(), homes(&response)))
+            Ok(Some((read["value"].take(), homes(&response))))
         }
-        Ok(count) if response.status() == 200 => Ok((count, homes(&response))),
+        Ok(count) if response.status() == 200 => Ok(Some((count, homes(&response)))),
+        // Riak's API answers 403 for a bucket type without a data type.
+        _ if response.status() == 404 || (response.status() == 403 && target.is_typed()) => Ok(None),
         _ => Err(client.failure_of_riak(&response)),
     }
 }

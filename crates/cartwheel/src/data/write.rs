@@ -11,6 +11,7 @@ use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 
+use super::get::read_data_type;
 use super::object::{KeyArgs, NOT_FOUND, Target, is_not_found, query, quorum};
 use crate::cluster::client::Client;
 use crate::output::{counted, print_line, print_progress, print_success, to_json};
@@ -113,7 +114,11 @@ pub async fn put(client: &Client, args: &PutArgs, value: Bytes, json: bool) -> R
     if vclock.is_none() && !args.blind {
         let found =
             target.read(client, "?fill=never").await.map_err(|why| format!("{why}; nothing was written"))?;
-        datatype = datatype.or(found.datatype().map(str::to_owned));
+        if let (None, Some(kind)) = (&datatype, found.datatype())
+            && read_data_type(client, target, "?fill=never").await != Ok(None)
+        {
+            datatype = Some(kind.to_owned());
+        }
         (vclock, replaced) = (found.vclock, Some(found.versions.len()));
     }
     if let Some(kind) = datatype {

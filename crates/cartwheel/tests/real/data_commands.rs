@@ -112,6 +112,17 @@ fn bytes_and_data_types_come_back_as_they_are() {
         .expect("answered");
     assert_eq!(run_json(node, &["get", "b", "k", "-t", "sets"], 0)["value"], json!(["milk"]));
     assert!(run(node, &["put", "b", "new", "x", "-t", "sets"], 1).1.contains("is a set"));
+    create_type(&cluster, "plain", &json!({}));
+    for (bucket_type, value) in [("default", "one"), ("default", "two"), ("plain", "one"), ("plain", "two")] {
+        run(
+            node,
+            &["put", "b", "k", value, "-t", bucket_type, "--content-type", "application/riak_counter"],
+            0,
+        );
+        assert_eq!(run(node, &["get", "b", "k", "-t", bucket_type], 0).0, value);
+    }
+    send(node.http, "POST", "/buckets/b/counters/count", &[], "1").expect("answered");
+    assert!(run(node, &["put", "b", "count", "x"], 1).1.contains("is a counter"));
 }
 
 #[test]
