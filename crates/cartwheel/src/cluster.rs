@@ -174,7 +174,9 @@ async fn run_command(Args { command, json, .. }: Args, mut client: Client) -> Re
             let copied: BackupReport = client.post("/cartwheel/backup", &BackupRequest { name }).await?;
             drop(bar);
             return print_result(json, &copied, |BackupReport { path, records, bytes }| {
-                format!("copied {records} keys, {bytes} bytes, to {path} on the node's machine")
+                format!(
+                    "copied {records} keys, {bytes} bytes, to {path} on the node's machine; deleted keys count too"
+                )
             });
         }
         Command::Hints => return print_result(json, &survey(&client).await?, show::hints),

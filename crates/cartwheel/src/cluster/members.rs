@@ -63,7 +63,9 @@ pub async fn back_up(client: &Client, name: &str, json: bool) -> Result<ExitCode
     all.sort_by(|a, b| a.node.cmp(&b.node));
     let line = |NodeBackup { node, backup, error, kept }: &NodeBackup| match backup {
         Some(BackupReport { path, records, bytes }) => {
-            format!("{node}: copied {records} keys, {bytes} bytes, to {path} on its machine")
+            format!(
+                "{node}: copied {records} keys, {bytes} bytes, to {path} on its machine; deleted keys count too"
+            )
         }
         None if *kept => format!("{node}: keeps the backup {name} that it has made before"),
         None => format!("{node}: failed: {}", error.as_deref().unwrap_or_default()),

@@ -159,7 +159,11 @@ fn one_command_backs_up_all_members_and_names_the_one_that_is_missing() {
             node.status()["fetches"] == 0 && node.status()["recovering"] == 0
         });
     }
-    run(&cluster.nodes[0], &["cluster", "backup", "monday", "--all"], 0);
+    assert!(
+        run(&cluster.nodes[0], &["cluster", "backup", "monday", "--all"], 0)
+            .0
+            .contains("deleted keys count too")
+    );
     for node in &cluster.nodes {
         let verified = run(node, &["backup", "verify", node.backup("monday").to_str().expect("text")], 0).0;
         assert!(verified.contains("1 record"), "{verified}");
