@@ -69,7 +69,7 @@ ci-full $CARGO_INCREMENTAL="0":
     ci/fuzz.sh 500..1500
     ci/madsim.sh
     ci/bench.sh
-    cargo run --release --locked -- fuzz --seeds 1500..20000
+    ci/pairs.sh 1500..20000
     TEST_TIME_LIMIT=1h CARTWHEEL_DAMAGE_TRIALS=0..100 ci/test.sh --test real damage_trials
     TEST_TIME_LIMIT=1h CARTWHEEL_CRASH_IMAGES=2000 CARTWHEEL_FLIPS_PER_FILE=40 ci/test.sh --test store -- crash_images a_flipped_bit
     ci/one-fault.sh

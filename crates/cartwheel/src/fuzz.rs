@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use cartwheel_core::flaw::Flaw;
 use cartwheel_sim::corpus::Corpus;
 use cartwheel_sim::fuzz::{Campaign, FailurePolicy, Shard, fuzz_by, fuzz_files_with_corpus};
-use cartwheel_sim::report::Counter;
+use cartwheel_sim::report::{Counter, FeaturePairs};
 use cartwheel_sim::{BUILD, Report, ScenarioFile};
 
 use self::findings::{Failure, Findings, StopReason};
@@ -78,7 +78,7 @@ pub struct Args {
     /// Print only a line `SEED DIGEST` for each seed, in the order of the seeds. The sum of each exemption goes to standard error.
     #[arg(long, conflicts_with = "json")]
     digests: bool,
-    /// Also name the counters that stayed at 0 in all runs.
+    /// Also name the counters that stayed at 0 in all runs, and the pairs of features that never met on one key or at one moment.
     #[arg(long)]
     details: bool,
     /// Print the findings as JSON.
@@ -100,9 +100,8 @@ pub fn run(args: &Args) -> CommandResult {
     }
     watch::catch_signals()?;
     let (began, watch) = (Instant::now(), Watch::default());
-    let (campaign, mutants, ProgressTotals { missed_faults, .. }) =
-        search(args, scenario.as_ref(), corpus.as_mut(), &watch);
-    let mut findings = collect_findings(args, &campaign, &mutants, missed_faults, began.elapsed());
+    let (campaign, mutants, totals) = search(args, scenario.as_ref(), corpus.as_mut(), &watch);
+    let mut findings = collect_findings(args, &campaign, &mutants, totals, began.elapsed());
     findings.unfinished = watch.unfinished();
     if !args.prints_data() {
         print_summary(args, &findings);
@@ -139,7 +138,7 @@ fn collect_findings<'a>(
     args: &Args,
     campaign: &'a Campaign,
     mutants: &Mutants,
-    missed_faults: BTreeMap<String, u64>,
+    ProgressTotals { missed_faults, pairs, .. }: ProgressTotals,
     took: Duration,
 ) -> Findings<'a> {
     let seeds_planned = args.shard.unwrap_or(Shard::WHOLE).count(&args.seeds);
@@ -167,6 +166,7 @@ fn collect_findings<'a>(
         stopped_by,
         unfinished: Vec::new(),
         missed_faults,
+        missing_pairs: pairs.missing(),
         took,
     }
 }
@@ -328,6 +328,7 @@ struct ProgressTotals {
     simulated_ns: u128,
     failures: u64,
     counters: BTreeSet<Counter>,
+    pairs: FeaturePairs,
     missed_faults: BTreeMap<String, u64>,
 }
 
@@ -335,6 +336,7 @@ impl ProgressTotals {
     fn add(&mut self, report: &Report) {
         self.simulated_ns += u128::from(report.simulated_ns);
         self.failures += u64::from(!report.expectations_hold);
+        self.pairs.add(&report.measurements.pairs);
         self.counters.extend(report.counters.keys().copied());
     }
 
@@ -386,6 +388,9 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
             Counter::ALL.len()
         )),
     }
+    if args.details {
+        print_pairs(&findings.missing_pairs);
+    }
     let result = match findings.failures.len() {
         0 if findings.stopped_by == Some(StopReason::Signal) && campaign.seeds > 0 => {
             "no seed has failed so far".into()
@@ -396,6 +401,15 @@ fn print_summary(args: &Args, findings: &Findings<'_>) {
     };
     let note = findings.stop_note().map(|note| format!("; {note}")).unwrap_or_default();
     print_line(&format!("result        {result}{note}"));
+}
+
+fn print_pairs(missing: &[[&str; 2]]) {
+    let allowed = FeaturePairs::default().missing().len();
+    print_line(&format!("pairs         {} of {allowed} pairs of features have met", allowed - missing.len()));
+    for pairs in missing.chunk_by(|a, b| a[0] == b[0]) {
+        let partners: Vec<&str> = pairs.iter().map(|pair| pair[1]).collect();
+        print_line(&format!("never met     {} with {}", pairs[0][0], partners.join(", ")));
+    }
 }
 
 fn replay_command(args: &Args, is_mutant: bool, seed: u64) -> String {

@@ -25,6 +25,7 @@ mod map;
 mod merged_value;
 mod op;
 mod register;
+mod rewrite;
 mod set;
 mod size;
 #[cfg(test)]
@@ -209,9 +210,10 @@ impl DataType {
         Ok(())
     }
 
-    /// Ends the removes that wait only for dots in `past`. Those that the clock lacks have expired, and are in every context.
+    /// Makes room by ending the removes that wait only for dots in `past`. Those that the clock lacks have expired here, and are in
+    /// every context. They can still arrive from a home that has renewed them, so the removes stay for as long as they can.
     fn stop_waiting_for(&mut self, past: &VersionVector) {
-        if !self.deferred.is_empty() {
+        if self.deferred.len() > DEFERRED_MAX / 2 {
             let mut known = self.clock.clone();
             known.join(past);
             self.deferred.remove_completed(&known);

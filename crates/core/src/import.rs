@@ -11,9 +11,9 @@ mod laws;
 mod renaming;
 
 use self::renaming::Renaming;
-use crate::boundary::Answer;
 use crate::time::WallTime;
 use crate::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
+use crate::{Answer, Quorum, ReadOptions};
 
 /// A node gathers these facts before it reads a key for an import ([`Status::import_target`](crate::Status::import_target)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +32,22 @@ pub struct Target {
 pub enum Homes {
     Majority,
     All,
+}
+
+impl Homes {
+    /// A majority comes in addition to the R of the bucket.
+    pub fn read_options(self) -> ReadOptions {
+        match self {
+            Self::Majority => ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() },
+            // Without `notfound_ok`, a get of a missing key could succeed before all homes have answered.
+            Self::All => ReadOptions {
+                r: Quorum::All,
+                pr: Some(Quorum::All),
+                notfound_ok: Some(true),
+                ..ReadOptions::default()
+            },
+        }
+    }
 }
 
 /// The operator chooses whether a key that was deleted after its export stays deleted.

@@ -32,11 +32,11 @@ pub use crate::former_names::{Opaque, Others, Rules, SwimIgnored, membership::*}
 pub use cluster::{Cluster, ClusterDigest};
 pub(crate) use failure_detector::FailureDetector;
 pub use feature::Feature;
-pub use generation::{Callee, base_name, member_name};
+pub use generation::{Callee, base_name, member_name, next_name};
 pub(crate) use gossip::{Gossip, WorkInProgress, admin_reply};
 pub(crate) use identity::are_equal_for_drivers;
 pub(crate) use liveness::{Liveness, on_probe_timer};
-pub(crate) use lone_writes::{LoneBoots, LoneWrites};
+pub(crate) use lone_writes::LoneWrites;
 pub use member::{Contact, LastBoot, Member, MemberStatus, Progress, Share};
 pub use members::Members;
 pub use metadata::{

@@ -11,6 +11,7 @@ mod clients;
 mod ending;
 mod faults;
 mod judging;
+mod ledger;
 mod lookup;
 pub mod nemesis;
 mod network;
@@ -31,6 +32,7 @@ use self::faults::Faults;
 use self::faults::fault_log::FaultLog;
 use self::judging::Evidence;
 use self::judging::checkpoints::Checkpoints;
+use self::ledger::Ledger;
 use self::network::Network;
 pub(crate) use self::network::message_role;
 use self::nodes::Nodes;
@@ -45,7 +47,7 @@ use self::streams::Streams;
 use self::workload::Clients;
 use crate::node_index::NodeIndex;
 use crate::scenario::{FurtherKeys, Scenario, ScenarioFile};
-use crate::views::report::Report;
+use crate::views::report::{Feature, Report};
 use crate::views::trace::Recording;
 
 impl ScenarioFile {
@@ -96,6 +98,7 @@ struct Simulator<'a> {
     nodes: Nodes,
     network: Network,
     clients: Clients,
+    ledger: Ledger,
     calls: Calls,
     /// Only the run of an application has one.
     host: Option<Box<Host<'a>>>,
@@ -120,6 +123,7 @@ impl<'a> Simulator<'a> {
             agenda: Agenda::new(scenario, streams),
             network: Network::new(scenario.network.clone(), scenario.sites(), nodes.count(), streams)
                 .with_request_timeout(scenario.cluster.request_timeout.ns()),
+            ledger: Ledger::new(scenario, further, streams),
             calls: Calls::default(),
             host: None,
             operator: Operator::new(further),
@@ -146,6 +150,12 @@ impl<'a> Simulator<'a> {
                 let next = self.clients.think(client, 0);
                 self.schedule_client(client, next);
             }
+            (0..self.ledger.keys().count())
+                .for_each(|owner| self.agenda.schedule(0, Event::Ledger { owner }));
+        }
+        let cluster = &self.scenario.cluster;
+        if cluster.replica_timeout.ns() / 4 > cluster.reap_after.max(cluster.gossip_interval).ns() {
+            self.meter.features.note_until(Feature::LongTimeouts, u64::MAX);
         }
         self.faults.schedule_first_events(self.scenario, &mut self.agenda);
         if let Some(listing) = self.scenario.listing {
@@ -170,6 +180,7 @@ impl<'a> Simulator<'a> {
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
                 self.nodes.indexes().for_each(|node| self.nodes.update_ring(self.agenda.now(), node));
                 self.nodes.rings.forget(self.agenda.now());
+                self.meter.features.end_moment(at, &self.nodes);
                 let (checkpoints, mut evidence) = self.evidence();
                 checkpoints.forget_old_writes(&mut evidence);
                 self.audience.pass_recording_on(at);
@@ -236,6 +247,7 @@ impl<'a> Simulator<'a> {
             Event::PlanTask { task } => {
                 self.operate(|operator, console| operator.attempt_plan_task(console, task));
             }
+            Event::Ledger { owner } => self.on_ledger_timer(owner),
             Event::BeginListing => self.begin_regular_listing(),
             Event::ContinueListing { node, start, call } => self.continue_listing(node, start, call),
         }

@@ -102,6 +102,15 @@ impl Counter {
         self.forget_requests_of_earlier_actors(actor);
     }
 
+    /// Replaces all counts by one. It remembers the latest requests of each, because a home may still go on with an old count.
+    pub(super) fn rewrite(&mut self, dot: Dot) {
+        let (value, share, mut seen) = (self.value(), REQUESTS_MAX / self.0.len().max(1), BTreeSet::new());
+        let latest = self.0.values().flat_map(|count| count.recent.iter().rev().take(share));
+        let recent = latest.copied().filter(|it| it.amount != 0 && seen.insert(it.request)).collect();
+        let (increments, decrements) = (value.max(0).unsigned_abs(), value.min(0).unsigned_abs());
+        self.0 = [(dot.actor, Count { counter: dot.counter, increments, decrements, recent })].into();
+    }
+
     /// Limits the requests that all actors of the node of `actor` remember together. The node's other actors make no
     /// further changes, because the node counts as `actor` now.
     fn forget_requests_of_earlier_actors(&mut self, actor: Actor) {

@@ -179,6 +179,18 @@ cartwheel_laws::laws! {
             && history.import(&file, &back, Homes::Majority, Deletes::Undo).1 == back
     }
 
+    fn an_undeleted_data_type_outlives_a_change_on_its_tombstone(kind: u8, steps: Steps) -> bool {
+        let mut history = History::new(3 + kind % 2);
+        let file = history.play(steps);
+        let deleted = history.delete(&file);
+        let (_, back) = history.import(&file, &deleted, Homes::Majority, Deletes::Undo);
+        let now = history.now;
+        let concurrent = history.write(&deleted, 7).merge(&back, history.policy);
+        history.now = now;
+        let in_order = history.write(&back, 7);
+        history.content(&concurrent) == history.content(&in_order)
+    }
+
     fn an_expired_key_is_not_written(kind: u8, steps: Steps) -> bool {
         let mut history = History::new(kind);
         let mut versions = history.play(steps).versions().to_vec();

@@ -23,6 +23,11 @@ pub fn member_name(name: &str, is_known: impl Fn(&str) -> bool) -> String {
     latest.unwrap_or_else(|| name.into())
 }
 
+/// Returns the first generation of `name` that has not gone.
+pub fn next_name(name: &str, is_gone: impl Fn(&str) -> bool) -> String {
+    generations(base_name(name)).find(|name| !is_gone(name)).expect("the members are finite")
+}
+
 fn generations(base: &str) -> impl Iterator<Item = String> {
     [base.into()].into_iter().chain((2..).map(move |number: u32| format!("{base}~{number}")))
 }
@@ -33,11 +38,9 @@ impl Cluster {
         NodeId::from_name(&member_name(name, |it| self.members.contains_key(&NodeId::from_name(it))))
     }
 
-    /// Returns the first generation of `name` that has not gone.
+    /// Returns the [`next_name`] in this cluster.
     pub fn next_name(&self, name: &str) -> String {
-        generations(base_name(name))
-            .find(|name| !self.is_gone(NodeId::from_name(name)))
-            .expect("the members are finite")
+        next_name(name, |it| self.is_gone(NodeId::from_name(it)))
     }
 }
 

@@ -102,8 +102,8 @@ impl SavedState {
 pub(crate) struct WorkInProgress {
     /// The oldest version of the ring that a running request uses.
     pub oldest_ring: Option<RingVersion>,
-    /// This is true if another node coordinates puts for clients of this node.
-    pub is_forwarding: bool,
+    /// This is true if the node forwards or coordinates a put. Even one that has responded may yet store a hint.
+    pub has_puts: bool,
     /// This is true if the node has no data to hand over, no hints to deliver, and no storage work besides its routine scans.
     pub is_drained: bool,
 }
@@ -521,7 +521,7 @@ impl Gossip {
         let is_done =
             cx.env.cluster.ring.phase().is_none() && member.progress.seen == version && work.is_drained;
         self.is_closing = is_relieved && (is_done || self.is_closing);
-        if self.is_closing && is_done && work.oldest_ring.is_none() && !work.is_forwarding {
+        if self.is_closing && is_done && work.oldest_ring.is_none() && !work.has_puts {
             self.change(cx, |cluster| cluster.set_status(me, MemberStatus::Left));
         }
     }

@@ -234,7 +234,7 @@ impl StartupCheck {
             && !latest.is_gone(env.config.node)
     }
 
-    /// Checks whether this disk may have the last copy of an acknowledged write: keys have only one home, or another member lacks
+    /// Checks whether this disk may have the last copy of an acknowledged write: N is 1, or another member lacks
     /// data too. That includes members that wait as this one does, and removed homes whose replacement waits for this node.
     fn is_data_needed(&self, env: &Env, now: Instant) -> bool {
         let (config, latest) = (&env.config, self.latest_cluster(env));
@@ -245,7 +245,7 @@ impl StartupCheck {
             PeerData::Undecided => answer.at.since(answer.since) >= start_time,
         };
         let mut answers = latest.active().filter_map(|node| self.valid_answer(env, now, node));
-        (has_single_homes(latest) || has_removed_home(latest) || answers.any(lacks_data))
+        (latest.homes_per_get() == 1 || has_removed_home(latest) || answers.any(lacks_data))
             && !self.peers_fences.is_empty()
             && !latest.is_gone(config.node)
             && self.rejecting_peer(env, now).is_none()
@@ -303,9 +303,10 @@ fn has_removed_home(cluster: &Cluster) -> bool {
         .any(|node| cluster.awaits_replacement(*node) || (cluster.is_gone(*node) && is_copying(node)))
 }
 
-fn has_single_homes(cluster: &Cluster) -> bool {
+/// Checks whether a bucket or a type has an `n_val` of 1.
+pub(super) fn has_single_homes(cluster: &Cluster) -> bool {
     let mut all_props = cluster.props.values().chain(cluster.types.values().map(|it| &it.props));
-    cluster.homes_per_get() == 1 || all_props.any(|props| props.value.n_val == Some(1))
+    all_props.any(|props| props.value.n_val == Some(1))
 }
 
 /// Checks whether the disk holds the remaining data of a damaged store: there is data, but no cluster state.

@@ -606,7 +606,7 @@ impl Machines {
                         .has_put_of_other_n(cx)
                         .then(RingVersion::default)
                         .or_else(|| self.oldest_ring()),
-                    is_forwarding: self.forwards.running() + self.offers.waiting() > 0,
+                    has_puts: self.puts.running() + self.forwards.running() + self.offers.waiting() > 0,
                     is_drained: has_handed_over && cx.env.pending_storage.has_only_routine_scans(),
                 };
                 self.gossip.on_timer(cx, work);

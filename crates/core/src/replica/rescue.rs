@@ -2,8 +2,8 @@
 //! happens if the copy is too old to be merged, or if the node is no member any more.
 //!
 //! A node can serve for a while before it learns that its disk is old. With `w = 1`, it then has the only copy of writes
-//! that it has acknowledged. It finds them by their dots, and sends them to the homes of their keys. It sends nothing
-//! else, because the other versions may have been deleted and reaped since the copy was made.
+//! that it has acknowledged. It finds them by their dots, and sends them to the homes of their keys. The other versions
+//! may have been deleted and reaped since the copy was made, so it sends them only if their bucket has an `n_val` of 1.
 //!
 //! A rescue changes nothing on the disk. After a crash, the next boot does it again.
 
@@ -34,6 +34,8 @@ pub(crate) struct RescueOrder {
     /// This is true if other nodes may have got some of these writes, and deleted and reaped them. Only the records with
     /// hints are sent then.
     pub needs_hints: bool,
+    /// This is true if a bucket has one home, whose records must all be rescued.
+    pub has_single_homes: bool,
     /// The cluster's state as the peers know it.
     pub cluster: Arc<Cluster>,
     /// The members that take part and answer.
@@ -95,7 +97,7 @@ impl Rescue {
         let (after, limit) = (self.after.clone(), cx.env.config.handoff_batch_max);
         let scan = match self.parts.last().copied() {
             Some(Part::Hints(home)) => StorageOp::ScanHints { home, after, limit },
-            Some(Part::Partition(partition)) if !order.needs_hints => {
+            Some(Part::Partition(partition)) if !order.needs_hints || order.has_single_homes => {
                 StorageOp::ScanPartition { partition, after, limit }
             }
             Some(Part::Partition(_)) | None => return true,
@@ -117,9 +119,17 @@ impl Rescue {
         let (Some(order), Ok(Page { records, next })) = (order, result) else { return false };
         let (mut unacknowledged, mut bytes) = (BTreeSet::new(), 0);
         let owed = Some(cx.me()).filter(|me| order.cluster.is_gone(*me));
+        let may_be_new = !order.needs_hints || matches!(self.parts.last(), Some(Part::Hints(_)));
+        let defaults = cx.env.config.effective_props();
         for (key, siblings) in records {
             let siblings =
-                new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number));
+                match order.has_single_homes && order.cluster.effective_props(&key, &defaults).n == 1 {
+                    true => siblings,
+                    false if may_be_new => {
+                        new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number))
+                    }
+                    false => continue,
+                };
             if siblings.is_empty() {
                 continue;
             }

@@ -32,6 +32,7 @@ impl Siblings {
                 Value::DataType(value) if !kinds.contains(&value.kind()) => {
                     kinds.push(value.kind());
                     let Some(mut merged) = MergedValue::of(self, value.kind()).value else { continue };
+                    Arc::make_mut(&mut merged).rewrite(dot);
                     // Removes would wait for ever for dots that are in the context, but not in the clock.
                     let known = [past.entries(), &[dot]].concat();
                     Arc::make_mut(&mut merged).delete(&VersionVector::EMPTY, &known);

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cartwheel_core::bucket::{Bucket, Props};
 use cartwheel_core::id::NodeId;
-use cartwheel_core::version::Context;
-use cartwheel_core::{Event, Quorum, WriteOptions};
+use cartwheel_core::version::{Context, Value};
+use cartwheel_core::{AdminOp, Event, Quorum, WriteOptions};
 
 use crate::LONG;
-use crate::lab::{TestCluster, key};
+use crate::lab::{TestCluster, key, key_in};
 
 fn delete_and_reap(cluster: &mut TestCluster) {
     let read = cluster.get(1, Quorum::All);
@@ -133,4 +134,24 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
         assert_eq!(cluster.count_events(|event| matches!(event, Event::PartitionRecovered { .. })), 64);
         assert_eq!(cluster.disk(3).0, ["milk"]);
     }
+}
+
+#[test]
+fn a_bucket_with_one_home_keeps_only_its_own_keys_of_an_old_copy() {
+    let (mut cluster, single) = (TestCluster::new(3), key_in(b"default", b"single"));
+    let props = Props { n_val: Some(1), ..Props::default() };
+    cluster.administer(1, AdminOp::SetProps { bucket: Bucket::of(&single), props });
+    cluster.advance(LONG);
+    cluster.put(1, "milk", Context::EMPTY);
+    cluster.put_key(1, single.clone(), Value::Data("tea".into()));
+    assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [2, 1, 1]);
+    let copy = cluster.copy_disk(1);
+    cluster.lose_disk(1);
+    cluster.advance(LONG);
+    delete_and_reap(&mut cluster);
+    cluster.restart_all(vec![copy]);
+    cluster.advance(LONG);
+    assert_eq!(nodes_that_started_over(&cluster), ["n1"]);
+    let reads = [cluster.get_key(2, single), cluster.get(2, Quorum::All)];
+    assert_eq!(reads.map(|read| cluster.values(read)), [vec!["tea"], vec![]]);
 }

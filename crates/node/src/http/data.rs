@@ -5,6 +5,7 @@ mod import;
 
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::id::RequestId;
+use cartwheel_core::import::Homes;
 use cartwheel_core::listing::{Entry, Listing, ListingError, Query, Span};
 use cartwheel_core::version::Value;
 use cartwheel_core::{Answer, ClientError, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
@@ -161,7 +162,11 @@ impl ClientConnection {
             for (key, mut answer) in some.iter().zip(self.read_all(some).await?) {
                 if answer.siblings.is_empty() {
                     // The home that has listed the key may be the only one that has it so far.
-                    let any_copy = ReadOptions { r: Quorum::One, notfound_ok: Some(false), ..majority() };
+                    let any_copy = ReadOptions {
+                        r: Quorum::One,
+                        notfound_ok: Some(false),
+                        ..Homes::Majority.read_options()
+                    };
                     let any_copy = ClientOp::Get(ReadOptions { pr: None, ..any_copy });
                     answer = self.run_all(vec![(key.clone(), any_copy)]).await?.remove(0);
                 }
@@ -174,7 +179,10 @@ impl ClientConnection {
     }
 
     async fn read_all(&self, keys: &[Key]) -> Result<Vec<Answer>, AdminError> {
-        self.run_all(keys.iter().map(|key| (key.clone(), ClientOp::Get(majority()))).collect()).await
+        self.run_all(
+            keys.iter().map(|key| (key.clone(), ClientOp::Get(Homes::Majority.read_options()))).collect(),
+        )
+        .await
     }
 
     /// Each delete has the context of its read, so a write that came later survives.
@@ -212,11 +220,6 @@ impl ClientConnection {
         }
         Ok(answers)
     }
-}
-
-/// Asks for the R of the bucket, and at least for a majority of the homes.
-fn majority() -> ReadOptions {
-    ReadOptions { pr: Some(Quorum::Majority), ..ReadOptions::default() }
 }
 
 /// Returns whether names with `prefix` can come after `name`.

@@ -36,6 +36,9 @@ pub struct FurtherKeys {
 pub struct FurtherWorkloadKeys {
     /// One in this many puts and deletes has the condition that the key is as its client knows it. With 0, none has.
     pub conditional_every: Option<u32>,
+    /// Beside the workload, eight further keys get requests of every kind, with exports and imports. This is the mean pause between
+    /// two tasks on one of them. With 0, there are no such keys.
+    pub ledger_every: Option<Span>,
 }
 
 /// The further keys of the section `[cluster]`.
@@ -52,8 +55,11 @@ pub struct FurtherClusterKeys {
     /// The only founder keeps its configuration, and listens this long before it founds a cluster on an empty disk. By default it does
     /// not wait, and an operator lists the other members in its configuration.
     pub founding_wait: Option<Span>,
-    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached.
+    /// If `true`, operators neither commit nor cancel while that would need a node which cannot be reached, and restart a
+    /// node only if `ok-to-stop` agrees.
     pub careful_operators: Option<bool>,
+    /// If `true`, a new node takes the name and the address of one that has gone.
+    pub reuses_names: Option<bool>,
 }
 
 impl FurtherKeys {
@@ -64,7 +70,9 @@ impl FurtherKeys {
         ("cluster", "tombstone_retention"),
         ("cluster", "founding_wait"),
         ("cluster", "careful_operators"),
+        ("cluster", "reuses_names"),
         ("workload", "conditional_every"),
+        ("workload", "ledger_every"),
     ];
 }
 

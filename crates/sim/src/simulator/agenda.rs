@@ -61,6 +61,7 @@ pub(crate) enum Event {
     MembershipTask { task: usize, attempt: u32 },
     SettingTask { task: usize },
     PlanTask { task: usize },
+    Ledger { owner: usize },
     BeginListing,
     Application(Box<AppInput>),
     ContinueListing { node: NodeIndex, start: u32, call: CallId },

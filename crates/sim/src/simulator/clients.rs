@@ -15,6 +15,7 @@ use super::agenda::event_seeds::{EventPlace, Subject};
 use super::workload::{AttemptFailure, NextStep, OutgoingRequest};
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Span};
+use crate::views::report::Feature;
 
 impl Simulator<'_> {
     pub fn begin_visit(&mut self, client: usize) {
@@ -78,8 +79,9 @@ impl Simulator<'_> {
             return self.break_connection(request.call);
         }
         // After a pause, a real node looks whether the client of a write has hung up.
-        let is_abandoned =
-            self.nodes[node].paused_until_ns == self.agenda.now() && self.calls.get(request.call).is_none();
+        let is_abandoned = self.nodes[node].paused_until_ns == self.agenda.now()
+            && self.calls.get(request.call).is_none()
+            && !self.ledger.awaits(request.call);
         if is_abandoned && !matches!(request.op, ClientOp::Get(_)) {
             return;
         }
@@ -87,8 +89,15 @@ impl Simulator<'_> {
             call.has_reached_node = true;
         }
         self.note_demand(node, &request);
+        self.nodes[node]
+            .status()
+            .into_iter()
+            .for_each(|status| self.meter.features.on_request(status, &request));
         self.nodes[node].client_requests += 1;
-        match self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call)) {
+        let is_ledger_get = matches!(request.op, ClientOp::Get(_)) && self.ledger.awaits(request.call);
+        match is_ledger_get
+            || self.host.as_mut().is_some_and(|host| host.gets_for_write.remove(&request.call))
+        {
             true => self.handle(node, NodeInput::GetForWrite(request)),
             false => self.handle(node, Input::Client(request)),
         }
@@ -96,6 +105,10 @@ impl Simulator<'_> {
 
     /// `None`: the connection breaks, which also takes a while to notice.
     pub fn respond(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        self.meter.features.on_response(call, matches!(result, Some(Ok(_))));
+        if self.ledger.awaits(call) {
+            return self.ledger.on_response(call, result);
+        }
         let Some(&Call { seed, client, node, expires_ns, .. }) = self.calls.get(call) else {
             return self.rest.final_reads.on_response(self.agenda.now(), &mut self.clients, call, result);
         };
@@ -236,10 +249,11 @@ impl Simulator<'_> {
         false
     }
 
-    fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
+    pub fn begin_listing(&mut self, call: CallId, node: NodeIndex, number: u64) {
         if let Some(request) =
             self.calls.listings.begin(&self.nodes, call, node, listings::query(self.scenario, number))
         {
+            self.meter.features.note(Feature::Listing);
             self.handle(node, Input::Coverage(request));
         }
     }

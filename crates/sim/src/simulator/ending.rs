@@ -98,13 +98,17 @@ impl Simulator<'_> {
 
     fn all_keys_agree(&self) -> bool {
         let ring = self.nodes.latest_ring();
-        self.clients.keys().iter().all(|key| self.nodes.homes_agree_on(&ring, key))
+        let ledger = self.ledger.keys().filter(|_| self.scenario.cluster.anti_entropy);
+        self.clients.keys().iter().chain(ledger).all(|key| self.nodes.homes_agree_on(&ring, key))
     }
 
     /// Describes everything that must end before the cluster can have converged, in a few words each.
     fn pending_work(&self) -> impl Iterator<Item = String> {
         let users = [
-            ("clients wait", self.clients.is_quiet() && !self.is_application_busy()),
+            (
+                "clients wait",
+                self.clients.is_quiet() && self.ledger.is_quiet() && !self.is_application_busy(),
+            ),
             ("operators wait", self.operator.is_idle()),
         ];
         let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
@@ -266,7 +270,12 @@ impl Simulator<'_> {
         if work.is_empty() && !self.rest.is_over && self.homes_agree() {
             work.push("no check found the cluster idle, with all its listings done".into());
         }
-        work.extend(unread);
+        let ring = self.nodes.latest_ring();
+        let diverged = self
+            .ledger
+            .keys()
+            .filter(|key| self.scenario.cluster.anti_entropy && !self.nodes.homes_agree_on(&ring, key));
+        work.extend(diverged.map(|key| format!("the homes of {key} differ")).chain(unread));
         work
     }
 }

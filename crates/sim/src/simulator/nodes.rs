@@ -6,6 +6,7 @@ mod device;
 pub(super) mod disk;
 pub(super) mod disk_errors;
 mod driver;
+mod names;
 pub(super) mod process;
 mod storage;
 
@@ -19,6 +20,7 @@ use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Key, Node, Outbox};
 
+use self::names::Names;
 use self::process::Process;
 use super::agenda::{Agenda, Event};
 use super::network::Network;
@@ -31,6 +33,7 @@ use crate::scenario::{FurtherKeys, Scenario};
 pub(crate) struct Nodes {
     processes: Vec<Process>,
     pub rings: Rings,
+    pub names: Names,
     streams: Streams,
     /// All nodes share it, so that an input allocates nothing.
     outbox: Outbox,
@@ -45,6 +48,7 @@ impl Nodes {
         Self {
             processes: NodeIndex::all((cluster.nodes + cluster.spares) as usize).map(process).collect(),
             rings: Rings::new(ring.with_founding_n(cluster.n), scenario.n_max()),
+            names: Names::default(),
             streams,
             outbox: Outbox::new(),
         }

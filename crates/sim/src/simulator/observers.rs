@@ -1,5 +1,6 @@
 //! Passes what happens in a run to the program as it comes. Nothing in this module changes the run.
 
+mod features;
 pub(super) mod meter;
 pub(super) mod recorder;
 pub(super) mod snapshot;

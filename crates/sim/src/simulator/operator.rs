@@ -3,6 +3,7 @@
 mod membership;
 mod plans;
 pub(super) mod settings;
+mod stops;
 
 use cartwheel_core::bucket::Props;
 use cartwheel_core::membership::{Change, Departure};
@@ -19,6 +20,7 @@ use super::nodes::Nodes;
 use super::observers::meter::Meter;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault, FurtherKeys, share};
+use crate::views::report::Feature;
 
 const RETRY_NS: u64 = 200_000_000;
 
@@ -28,6 +30,7 @@ pub(crate) struct Operator {
     plans: Vec<PlanTask>,
     settings: Vec<SettingTask>,
     is_careful: bool,
+    reuses_names: bool,
 }
 
 /// An operator can look at the nodes, but changes them only by a [`Command`].
@@ -43,7 +46,11 @@ pub(crate) type Command = (NodeIndex, AdminRequest);
 
 impl Operator {
     pub fn new(further: &FurtherKeys) -> Self {
-        Self { is_careful: further.cluster.careful_operators == Some(true), ..Self::default() }
+        Self {
+            is_careful: further.cluster.careful_operators == Some(true),
+            reuses_names: further.cluster.reuses_names == Some(true),
+            ..Self::default()
+        }
     }
 
     pub fn is_idle(&self) -> bool {
@@ -111,8 +118,27 @@ impl Simulator<'_> {
         let process = &mut self.nodes[node];
         if !process.exists && process.starts == 0 {
             process.exists = true;
+            if self.operator.reuses_names {
+                self.pass_name_on(node);
+            }
             self.start(node);
         }
+    }
+
+    /// Gives `heir` the machine of a node that all serving members know as gone.
+    fn pass_name_on(&mut self, heir: NodeIndex) {
+        let (nodes, serving) = (&self.nodes, self.nodes.serving());
+        let is_free = |node: &NodeIndex| {
+            let is_known =
+                serving.iter().filter_map(|it| nodes[*it].status()).all(|it| it.cluster().is_gone(node.id()));
+            is_known && !serving.is_empty() && nodes[*node].is_gone() && nodes.names.heir(*node).is_none()
+        };
+        let Some(gone) = nodes.indexes().find(is_free) else { return };
+        if nodes[gone].exists {
+            self.destroy(gone);
+        }
+        self.nodes.names.pass_on(gone, heir);
+        self.meter.features.note_until(Feature::RejoinedName, u64::MAX);
     }
 
     pub fn request_setting(&mut self, origin: Origin, fault: &Fault) {

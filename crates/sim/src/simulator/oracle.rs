@@ -19,6 +19,7 @@ mod forgetting;
 mod handoff;
 mod hints;
 mod hints_suffice;
+pub(super) mod ledger;
 mod listing;
 mod losses;
 mod no_undo;
@@ -54,7 +55,7 @@ use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
 use cartwheel_core::ring::Partition;
 use cartwheel_core::storage::{StorageCompletion, StorageOp, Ticket};
 use cartwheel_core::version::Policy;
-use cartwheel_core::{Answer, ClientOp, ClientReply, Event, Input, Key, Output};
+use cartwheel_core::{Answer, ClientError, ClientOp, ClientReply, Event, Input, InvalidRequest, Key, Output};
 
 pub(crate) use cluster_snapshot::{ClusterSnapshot, Rings};
 pub use dots::NodeStart;
@@ -69,6 +70,7 @@ use self::expiry::ExpiryOracle;
 use self::handoff::HandoffOracle;
 use self::hints::{DeliveryLimit, HintOracle};
 use self::hints_suffice::HintsSufficeOracle;
+use self::ledger::LedgerOracle;
 use self::listing::ListingOracle;
 use self::no_undo::UndoOracle;
 use self::node_outages::NodeOutages;
@@ -118,6 +120,7 @@ pub(crate) struct Oracle {
     pub siblings: SiblingOracle,
     pub undo: UndoOracle,
     pub expiry: ExpiryOracle,
+    pub ledger: LedgerOracle,
     listing: ListingOracle,
     contexts: ContextOracle,
     hints_suffice: HintsSufficeOracle,
@@ -159,6 +162,7 @@ impl Oracle {
             data_types: DataTypeOracle::new(scenario),
             undo: UndoOracle::new(scenario),
             expiry: ExpiryOracle::new(scenario),
+            ledger: LedgerOracle::new(scenario, further),
             listing: ListingOracle::new(scenario),
             hints_suffice: HintsSufficeOracle::new(scenario),
             ..Self::default()
@@ -249,7 +253,12 @@ impl Oracle {
     pub fn on_ring_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.overlap.on_ring_changed(snapshot, node.id(), &mut self.findings);
         self.placement.on_ring_changed(snapshot, node.id(), &mut self.findings);
-        self.ring_steps.on_ring_changed(snapshot, &self.known.losses, node.id(), &mut self.findings);
+        self.ring_steps.on_ring_changed(
+            snapshot,
+            (&self.known.losses, &self.ledger),
+            node.id(),
+            &mut self.findings,
+        );
         self.recovery.on_ring_changed(snapshot, node.id());
         self.listing.on_refusal(node.id());
         self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
@@ -257,6 +266,10 @@ impl Oracle {
 
     pub fn on_members_changed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.ring_converge.check_node(snapshot, node.id(), &mut self.findings);
+    }
+
+    pub fn on_stop_allowed(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
+        self.recovery.on_stop_allowed(snapshot, node.id(), &mut self.findings);
     }
 
     fn check_trees(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex, what: &str) {
@@ -270,6 +283,9 @@ impl Oracle {
         let node = node.id();
         self.is_serving_peer = false;
         match input {
+            Input::Client(request) if self.ledger.judges(&request.key) => {
+                self.findings.one_value.on_use(snapshot, node, &request.key)
+            }
             Input::Client(request) => {
                 let id = match &request.op {
                     ClientOp::Put { value, .. } => snapshot.truth.own_request(request.request, value),
@@ -362,7 +378,7 @@ impl Oracle {
                         ForwardMessage::Request { op, request, key, value, needs, .. }
                         | ForwardMessage::Offer { op, request, key, value, needs, .. },
                     ),
-            } => {
+            } if !self.ledger.judges(key) => {
                 let (total, homes) = (usize::from(needs.total), usize::from(needs.homes));
                 let needs = QuorumNeeds { n: needs.n, total, homes, sloppy: needs.sloppy };
                 let request = snapshot.truth.own_request_of(*request, value);
@@ -450,6 +466,7 @@ impl Oracle {
         if let Some(op) = message.acknowledges()
             && let Some(request) = self.known.replica_requests.get(to, op)
             && let Some(state) = &request.state
+            && !self.ledger.judges(&request.key)
         {
             let (key, since_ns, known) = (&request.key, request.at_ns, &self.known);
             let claim = Claim { node, key, state, since_ns };
@@ -473,6 +490,14 @@ impl Oracle {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
             }
             self.on_put_acknowledged(snapshot, node, put, answer);
+        }
+        // Only an application can ask for a number of homes.
+        if let Err(error @ ClientError::Invalid(InvalidRequest::Replicas { .. })) = &reply.result
+            && !self.data_types.is_of_application
+        {
+            self.findings.add(Promise::QuorumTruth, || {
+                format!("{node} refused a valid request at {}: {error}", seconds(snapshot.at_ns))
+            });
         }
         let (reaped, findings) = (&self.known.reaped_tombstones, &mut self.findings);
         self.quorums.on_get_response(snapshot, call, answer, &self.known.losses, findings);

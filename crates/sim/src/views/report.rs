@@ -2,11 +2,14 @@
 
 mod measurements;
 pub mod page;
+mod pairs;
 mod requests;
 mod text;
 
 use std::collections::BTreeMap;
 
+pub(crate) use self::pairs::Feature;
+pub use self::pairs::FeaturePairs;
 use cartwheel_check::{DivergedKey, Verdict};
 pub use cartwheel_check::{Exemption, Guarantee, Judge, Judgement, Ruling, Service};
 use serde::{Deserialize, Deserializer, Serialize};

@@ -8,8 +8,8 @@ use crate::boundary::{Event, Output};
 use crate::cx::{Cx, Env};
 use crate::flaw::Flaw;
 use crate::id::NodeId;
-use crate::membership::startup::{RemainingData, StartupState, has_remaining_data};
-use crate::membership::{BootConflict, Cluster, LastBoot, LoneBoots};
+use crate::membership::startup::{RemainingData, StartupState, has_remaining_data, has_single_homes};
+use crate::membership::{BootConflict, Cluster, LastBoot};
 use crate::replica::RescueOrder;
 use crate::ring::RingVersion;
 use crate::time::Instant;
@@ -177,14 +177,22 @@ impl Gossip {
 
     /// Returns `None` if there is nothing to rescue.
     pub fn rescue_order(&self, env: &Env, now: Instant) -> Option<RescueOrder> {
-        let LoneBoots { first: first_boot, were_heard, are_shared } = env.lone_writes.boots?;
+        if self.startup_state() != StartupState::Yielding
+            || env.config.flaw == Some(Flaw::OldCopyDropsNewWrites)
+        {
+            return None;
+        }
         let cluster = Arc::clone(self.startup.latest_cluster(env));
-        let is_possible = self.startup_state() == StartupState::Yielding
-            && (!are_shared || cluster.is_gone(env.config.node))
-            && env.config.flaw != Some(Flaw::OldCopyDropsNewWrites);
-        let needs_hints = were_heard && cluster.fence > env.cluster.fence;
-        let receivers = self.startup.ready_members(env, now);
-        is_possible.then_some(RescueOrder { first_boot, needs_hints, cluster, receivers })
+        let is_member = !cluster.is_gone(env.config.node);
+        let boots = env.lone_writes.boots.filter(|boots| !(boots.are_shared && is_member));
+        let has_single_homes = is_member && has_single_homes(&cluster);
+        (boots.is_some() || has_single_homes).then(|| RescueOrder {
+            first_boot: boots.map_or(u64::MAX, |boots| boots.first),
+            needs_hints: boots.is_some_and(|boots| boots.were_heard) && cluster.fence > env.cluster.fence,
+            has_single_homes,
+            receivers: self.startup.ready_members(env, now),
+            cluster,
+        })
     }
 
     /// Checks whether this node has to adopt the cluster of `theirs`, although its own state says otherwise. `ready`

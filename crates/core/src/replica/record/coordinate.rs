@@ -80,7 +80,8 @@ impl Record {
     ///
     /// The past is pruned, except if the record contains a data type. An old copy of a data type, written by an actor
     /// that was pruned, would not be a harmless false sibling. It would bring deleted elements back, and removes
-    /// would be deferred for ever, because they wait for dots that never arrive.
+    /// would be deferred for ever, because they wait for dots that never arrive. A delete is not pruned either, because a
+    /// fallback cannot know which versions it replaces.
     fn past_of(&self, write: &Write, entries_max: usize, policy: Policy) -> VersionVector {
         let mut seen = write.context.0.clone();
         if policy == Policy::OneValue && !self.may_be_outdated(write) {
@@ -93,6 +94,7 @@ impl Record {
         let seen = seen.with_latest(WallTime::default()).with_newest_attempt(write.request, &self.siblings);
         let is_data_type = |version: &Version| matches!(version.value, Value::DataType(_));
         if seen.entries().len() + seen.attempt_entries().len() <= entries_max
+            || write.value == Value::Tombstone.into()
             || self.siblings.versions().iter().any(is_data_type)
         {
             return seen;

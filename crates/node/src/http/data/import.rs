@@ -3,10 +3,10 @@
 use cartwheel_core::bucket::Bucket;
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
 use cartwheel_core::version::{SIBLINGS_MAX, Siblings};
-use cartwheel_core::{Answer, ClientOp, Key, Quorum, ReadOptions, WriteOptions};
+use cartwheel_core::{Answer, ClientOp, Key, WriteOptions};
 use cartwheel_riak::props::Owner;
 
-use super::{CALLS_MAX, majority, no_type};
+use super::{CALLS_MAX, no_type};
 use crate::admin::cluster::AdminError;
 use crate::admin::data::{ImportOutcome, ImportRequest, KEYS_PER_REQUEST_MAX};
 use crate::clients::connection::ClientConnection;
@@ -57,10 +57,7 @@ impl ClientConnection {
         keys: &[Key],
         targets: &[Target],
     ) -> Result<Vec<(Answer, Homes)>, AdminError> {
-        let get = |target: &Target| match target.homes_to_read() {
-            Homes::All => ClientOp::Get(all_homes()),
-            _ => ClientOp::Get(majority()),
-        };
+        let get = |target: &Target| ClientOp::Get(target.homes_to_read().read_options());
         let homes = targets.iter().map(Target::homes_to_read);
         match self.run_all(keys.iter().cloned().zip(targets.iter().map(get)).collect()).await {
             Err(_) if homes.clone().any(|homes| homes == Homes::All) => {
@@ -90,11 +87,6 @@ impl ClientConnection {
         }
         Ok((all, None))
     }
-}
-
-/// Without `notfound_ok`, a get of a missing key could succeed before all homes have answered.
-fn all_homes() -> ReadOptions {
-    ReadOptions { r: Quorum::All, pr: Some(Quorum::All), notfound_ok: Some(true), ..ReadOptions::default() }
 }
 
 fn report(key: &Key, outcome: Outcome) -> ImportOutcome {

@@ -13,6 +13,7 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::ending::final_reads::FinalReads;
+use crate::simulator::ledger::entries::PREFIX;
 use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::operator::settings::bucket_of;
@@ -123,7 +124,11 @@ impl Listings {
             let bucket = keys[*number as usize].bucket();
             cartwheel_check::Listing {
                 node: node.number(),
-                listed: names.iter().map(|name| Key::new(bucket, name).to_string()).collect(),
+                listed: names
+                    .iter()
+                    .filter(|name| !name.starts_with(PREFIX.as_bytes()))
+                    .map(|name| Key::new(bucket, name).to_string())
+                    .collect(),
                 found: found.into_iter().map(|key| keys[key].to_string()).collect(),
                 deleted: deleted.len() as u64,
             }

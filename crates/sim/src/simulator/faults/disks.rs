@@ -12,6 +12,7 @@ use crate::simulator::agenda::event_seeds::{DiskWork, Subject};
 use crate::simulator::nodes::disk::Disk;
 use crate::simulator::nodes::disk_errors::ErrorRate;
 use crate::simulator::nodes::process::Process;
+use crate::views::report::Feature;
 
 const COPY_INTERVAL_NS: u64 = 1_000_000_000;
 
@@ -93,6 +94,7 @@ impl Simulator<'_> {
     /// `disk` is an old copy.
     pub fn replace_disk(&mut self, node: NodeIndex, disk: Disk) {
         self.nodes[node].disk = disk;
+        self.meter.features.note_disk(node, Feature::OldCopy);
         self.inform(|oracle, snapshot| oracle.on_disk_restored(snapshot, node));
         self.meter.count(Counter::DiskRestores);
     }

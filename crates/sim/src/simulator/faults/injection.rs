@@ -57,6 +57,9 @@ impl Simulator<'_> {
             Fault::RollBack { lasts, nodes, .. } => self.roll_back(*lasts, nodes),
             _ => self.inject_node_fault(origin, fault),
         };
+        if strike.is_ok() {
+            self.meter.features.on_fault(self.agenda.now(), fault);
+        }
         self.faults.log.note(origin, strike);
     }
 
@@ -69,7 +72,7 @@ impl Simulator<'_> {
         match *fault {
             Fault::Crash { lasts, .. } => self.crash(node, lasts),
             Fault::Kill { lasts, .. } => self.kill(node, lasts),
-            Fault::Restart { lasts, .. } => self.restart(node, lasts),
+            Fault::Restart { lasts, .. } => self.check_stop(node).and_then(|()| self.restart(node, lasts)),
             Fault::Pause { lasts, .. } => self.pause(node, lasts).map(|_| self.meter.count(Counter::Pauses)),
             Fault::Suspend { lasts, .. } => self.pause(node, lasts).map(|paused_ns| {
                 self.nodes[node].clock.suspended_ns += paused_ns;

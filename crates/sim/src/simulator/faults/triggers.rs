@@ -15,6 +15,7 @@ use crate::simulator::nodes::Nodes;
 use crate::simulator::observers::meter::Meter;
 use crate::simulator::operator::Operator;
 use crate::simulator::workload::Clients;
+use crate::views::report::Feature;
 
 const HEALING_CHECK_INTERVAL_NS: u64 = 100_000_000;
 
@@ -99,6 +100,7 @@ impl Faults {
     /// The faults get events of their own, so that the node finishes its present input first.
     fn release(&mut self, agenda: &mut Agenda, meter: &mut Meter, index: usize) {
         let AimedFault { origin, then, .. } = self.aimed.remove(index);
+        meter.features.note(Feature::AimedFault);
         meter.count(Counter::AimedFaults);
         for fault in then {
             let (part, delay_ns) = (self.log.part(origin, &fault), fault.at().ns());

@@ -14,7 +14,7 @@ use crate::simulator::agenda::Event;
 use crate::simulator::observers::{NodeStep, StepCause};
 use crate::simulator::oracle::NodeStart;
 use crate::simulator::streams::Component;
-use crate::views::report::Traffic;
+use crate::views::report::{Feature, Traffic};
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {
@@ -165,6 +165,7 @@ impl Simulator<'_> {
                 }
                 Output::Coverage(reply) if self.host.is_some() => self.on_application_listing(reply),
                 Output::Coverage(reply) => {
+                    self.ledger.on_listing(reply);
                     self.calls.listings.on_reply(&mut self.agenda, &mut self.meter, reply);
                 }
                 Output::StartOver { .. } => starts_over = true,
@@ -176,6 +177,10 @@ impl Simulator<'_> {
                 }
                 Output::Event(event) => {
                     self.observe_membership(node, event);
+                    if let CoreEvent::Reaped { key } = event {
+                        self.oracle.ledger.on_reaped(key);
+                        self.meter.features.note_key(key.clone(), Feature::Reaping.bit());
+                    }
                     // The siblings that the simulator's own gets find are no part of what clients saw.
                     if !(matches!(event, CoreEvent::SiblingsRead { .. }) && self.rest.has_read_keys()) {
                         self.meter.count_event(self.agenda.now(), event);
@@ -194,6 +199,7 @@ impl Simulator<'_> {
     #[inline(always)]
     pub fn send(&mut self, from: NodeIndex, to: NodeId, message: &mut Message) {
         let to = NodeIndex::from_id(to);
+        let to = if self.nodes[to].exists { to } else { self.nodes.names.receiver(to, message) };
         if let Message::Replica(ReplicaMessage::DigestReply { .. }) = message {
             self.meter.count(Counter::DigestReplies);
         }

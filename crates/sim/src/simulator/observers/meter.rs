@@ -7,6 +7,7 @@ use cartwheel_core::message::{Message, ReplicaMessage};
 use cartwheel_core::version::Siblings;
 use cartwheel_core::{Answer, Event as CoreEvent, Input, Key, Purpose};
 
+use super::features::Features;
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Scenario};
 use crate::simulator::network::message_role::{Role, classify};
@@ -22,6 +23,7 @@ use crate::views::trace::TraceDigest;
 
 #[derive(Default)]
 pub(crate) struct Meter {
+    pub features: Features,
     digest: TraceDigest,
     counters: BTreeMap<Counter, u64>,
     siblings_max: u32,
@@ -240,6 +242,7 @@ impl Meter {
         };
         let entries = &self.clock_entries;
         Measurements {
+            pairs: self.features.pairs.clone(),
             bytes: Traffic::ALL.iter().copied().zip(self.bytes).collect(),
             converge_us: self.converged_ns.map(|ns| (ns - scenario.duration.ns()) / 1_000),
             detect_first_us: self.detect_first_ns.us(),

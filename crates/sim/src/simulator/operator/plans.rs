@@ -10,6 +10,7 @@ use crate::scenario::{Counter, Fault};
 use crate::simulator::agenda::{Agenda, Event};
 use crate::simulator::faults::fault_log::{Origin, Strike};
 use crate::simulator::nodes::process::Process;
+use crate::views::report::Feature;
 
 /// Copying can be over within a fraction of a second.
 const CANCEL_RETRY_NS: u64 = 20_000_000;
@@ -82,6 +83,7 @@ impl Operator {
                 let (dead, origin) = (dead.clone(), task.origin);
                 task.is_done = true;
                 console.meter.count(Counter::Cancellations);
+                console.meter.features.note(Feature::Cancel);
                 console.fault_log.note(origin, Ok(()));
                 return dead;
             }

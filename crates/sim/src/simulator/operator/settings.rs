@@ -10,6 +10,7 @@ use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Fault, QuorumSpec, Scenario, TypeStep};
 use crate::simulator::agenda::Event;
 use crate::simulator::faults::fault_log::Origin;
+use crate::views::report::Feature;
 
 #[derive(Debug)]
 pub(crate) struct SettingTask {
@@ -84,6 +85,7 @@ impl Operator {
         task.origin.into_iter().for_each(|origin| console.fault_log.note(origin, strike));
         if strike.is_ok() {
             console.meter.count(counter);
+            console.meter.features.note(Feature::PropsChange);
             console.meter.on_setting_changed(console.agenda.now());
         }
     }

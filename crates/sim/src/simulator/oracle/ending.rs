@@ -36,6 +36,7 @@ impl Oracle {
         let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();
         let is_hit = |key: &Key| losses.contains(&None) || losses.contains(&Some(key.clone()));
         self.data_types.on_copies_lost(snapshot, is_hit);
+        self.ledger.on_copies_lost(snapshot, is_hit, &mut self.findings);
         for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
             let mut kept = WriteSet::default();
             for held in snapshot.readable_copies(key) {
@@ -53,9 +54,9 @@ impl Oracle {
 
     /// `node` goes on with an old copy of its disk. What was reaped since may return from there, but nothing else.
     pub(super) fn on_old_data_kept(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
-        let is_single = |key| snapshot.statuses().any(|status| status.effective_props_of_key(key).n == 1);
-        if self.known.losses.may_have_last_copy(node) || snapshot.disk(node).keys().any(is_single) {
-            self.excuse_reaped_writes(snapshot, node, |_| true);
+        let has_one_home = snapshot.statuses().any(|status| status.cluster().homes_per_get() == 1);
+        if has_one_home || self.known.losses.may_have_last_copy(node) {
+            self.excuse_reaped_writes(snapshot, node, |_, _| true);
         }
     }
 
@@ -63,17 +64,21 @@ impl Oracle {
     /// no node can know what was reaped between them.
     pub fn on_backup_restored(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeIndex) {
         self.in_doubt.insert(node.id());
-        self.excuse_reaped_writes(snapshot, node.id(), |_| true);
+        self.excuse_reaped_writes(snapshot, node.id(), |_, _| true);
     }
 
-    /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy.
+    /// `node` passes on its own writes of the boots that its disk names, although some may be older than the copy, and all
+    /// of buckets with one home.
     pub(super) fn on_old_copy(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId) {
         if self.outdated_disks.contains(&node) {
             self.node_outages.on_old_copy(snapshot.at_ns, NodeIndex::from_id(node));
         }
+        let is_single =
+            |key: &Key, _| snapshot.statuses().any(|status| status.effective_props_of_key(key).n == 1);
+        self.excuse_reaped_writes(snapshot, node, is_single);
         let saved = snapshot.disk(node).cluster.as_ref();
         if let Some(first) = saved.and_then(|cluster| cluster.metadata.get(&b"cluster-lone-boots"[..])) {
-            self.excuse_reaped_writes(snapshot, node, |actor| {
+            self.excuse_reaped_writes(snapshot, node, |_, actor| {
                 actor.node == node && actor.boot >= first.count
             });
         }
@@ -83,11 +88,11 @@ impl Oracle {
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
         node: NodeId,
-        is_kept: impl Fn(Actor) -> bool,
+        is_kept: impl Fn(&Key, Actor) -> bool,
     ) {
         let (disk, reaped) = (snapshot.disk(node), &self.known.reaped_tombstones);
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
-            let kept = disk.read(key).versions().iter().filter(|version| is_kept(version.dot.actor));
+            let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
             self.siblings
                 .revived
@@ -169,6 +174,7 @@ impl Oracle {
         self.findings.count(Promise::RingConverge, 1);
         self.findings.count(Promise::Placement, 1);
         self.data_types.finish(snapshot, ring, &mut self.findings);
+        self.ledger.finish(snapshot, &mut self.findings);
         for node in NodeIndex::all(snapshot.processes.len()) {
             self.check_trees(snapshot, node, "at the end");
         }

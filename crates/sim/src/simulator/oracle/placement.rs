@@ -160,6 +160,18 @@ mod tests {
     }
 
     #[test]
+    fn homes_must_use_all_zones() {
+        let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
+        for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
+            cluster.set_status(NodeId(node), cartwheel_core::membership::MemberStatus::Member);
+            cluster.members.update(NodeId(node), |it| it.share.value = crate::scenario::share(1, zone));
+        }
+        let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));
+        assert_eq!(find([1, 3, 3, 2]), None);
+        assert_eq!(find([1, 3, 1, 2]).unwrap(), "the homes of partition 1 lie in fewer than 2 zones");
+    }
+
+    #[test]
     fn only_members_may_be_homes() {
         let members = [NodeId(1), NodeId(2)];
         let ring = Ring::new(&members, 8, 2).unwrap();

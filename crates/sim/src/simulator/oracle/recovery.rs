@@ -65,6 +65,22 @@ impl RecoveryOracle {
             .is_some_and(|(lost, ring)| lost.contains(&ring.partition(key.token())))
     }
 
+    /// `ok-to-stop` must not agree while another member is down, or lacks what it has lost.
+    pub fn on_stop_allowed(&self, snapshot: &ClusterSnapshot<'_>, node: NodeId, findings: &mut Findings) {
+        let mut members = snapshot.status(node).into_iter().flat_map(|status| status.cluster().active());
+        let is_missing = |other| {
+            snapshot.status(other).is_none() || self.0.get(&other).is_some_and(|lost| !lost.is_empty())
+        };
+        if let Some(other) = members.find(|other| *other != node && is_missing(*other)) {
+            findings.add(Promise::QuorumTruth, || {
+                format!(
+                    "{node} was allowed to stop at {}, although {other} was down or lacked data",
+                    seconds(snapshot.at_ns)
+                )
+            });
+        }
+    }
+
     pub fn on_empty_reply(
         &self,
         snapshot: &ClusterSnapshot<'_>,

@@ -13,6 +13,7 @@ use cartwheel_core::ring::{Phase, Ring, RingVersion};
 use cartwheel_core::version::Siblings;
 
 use super::durable::{Claim, covers};
+use super::ledger::LedgerOracle;
 use super::losses::Losses;
 use super::one_value::Missing;
 use super::{ClusterSnapshot, Findings, Promise, join, seconds};
@@ -37,7 +38,7 @@ impl RingStepOracle {
     pub fn on_ring_changed(
         &mut self,
         snapshot: &ClusterSnapshot<'_>,
-        losses: &Losses,
+        (losses, ledger): (&Losses, &LedgerOracle),
         node: NodeId,
         findings: &mut Findings,
     ) {
@@ -63,7 +64,8 @@ impl RingStepOracle {
             version == ring.version() || change.ring.advanced().advanced().version() == ring.version()
         };
         for (version, entry) in &mut self.changes {
-            if let Some(change) = entry.take_if(|change| is_due(*version, change)) {
+            if let Some(mut change) = entry.take_if(|change| is_due(*version, change)) {
+                change.records.retain(|(_, key, _)| !ledger.judges(key));
                 change.check(snapshot, losses, node, findings);
             }
         }

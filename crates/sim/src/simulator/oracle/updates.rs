@@ -26,6 +26,10 @@ impl Oracle {
         change: &Change,
     ) {
         match update {
+            _ if self.ledger.judges(key) => {
+                self.facts.hint_room.on_update(node, change);
+                return self.listing.on_key_changed(key, || snapshot.disk(node.id()).read(key));
+            }
             _ if update.is_stamp() => return self.contexts.on_stamped(snapshot.truth, key, before),
             Update::Coordinate { write, .. } => {
                 self.on_coordinated(snapshot, node, key, write, before, change);

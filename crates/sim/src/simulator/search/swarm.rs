@@ -19,6 +19,7 @@ mod resurrections;
 mod service;
 mod shapes;
 mod shared_stream;
+mod upheaval;
 mod workload;
 
 use crate::scenario::{Probability, Scenario, ScenarioFile, TypeSpec};
@@ -58,11 +59,15 @@ fn draw(seed: u64, data_type: Option<TypeSpec>) -> ScenarioFile {
     expiry::draw_renewals(&mut streams.of_swarm_subject(3), &mut scenario);
     expiry::draw_leases(&mut streams.of_swarm_subject(4), &mut scenario);
     resurrections::draw_retention(&mut streams.of_swarm_subject(5), &mut scenario);
-    plans::draw_careful_operators(&mut streams.of_swarm_subject(6), &mut scenario);
+    plans::draw_habits(&mut streams.of_swarm_subject(6), &mut scenario);
     service::draw_read_rule(&mut streams.of_swarm_subject(1), &mut scenario);
     service::draw(&mut streams.of_swarm_subject(2), &mut scenario);
+    upheaval::draw(&mut streams.of_swarm_subject(12), &mut scenario);
     plans::draw_lone_founder(&mut streams.of_swarm_subject(8), &mut scenario);
     workload::draw_conditions(&mut streams.of_swarm_subject(7), &mut scenario);
+    workload::draw_ledger(&mut streams.of_swarm_subject(9), &mut scenario);
+    old_copies::draw_further_faults(&mut streams.of_swarm_subject(10), &mut scenario);
+    cluster::draw_long_timeouts(&mut streams.of_swarm_subject(11), &mut scenario);
     scenario
 }
 

@@ -34,6 +34,9 @@ pub struct Measurements {
     pub clock_entries_max: u64,
     /// Nodes that have never run are left out.
     pub nodes: Vec<NodeLoad>,
+    /// Only campaigns report these.
+    #[serde(skip)]
+    pub pairs: super::FeaturePairs,
 }
 
 /// The data and the work of one node.

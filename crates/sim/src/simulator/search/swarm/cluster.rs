@@ -94,3 +94,17 @@ pub(super) fn draw_digest_replies(stream: &mut Stream, scenario: &mut Scenario) 
     let usual = scenario.cluster.digest_reply_bytes_min;
     scenario.cluster.digest_reply_bytes_min = pick(stream, &[usual, usual, usual, usual, 0, 50]);
 }
+
+/// Sometimes lets nodes wait for each other for longer than a reaping or a change of the ring takes.
+pub(super) fn draw_long_timeouts(stream: &mut Stream, scenario: &mut Scenario) {
+    let cluster = &mut scenario.cluster;
+    let is_usual = cluster.request_timeout == Span::from_ms(1_000) && scenario.nemesis.is_some();
+    if stream.below(12) == 0 && is_usual && !cluster.reap_after.is_zero() {
+        (cluster.replica_timeout, cluster.request_timeout) =
+            (Span::from_ms(stream.between(800, 3_000)), Span::from_ms(8_000));
+        (cluster.reap_after, cluster.gossip_interval) =
+            (Span::from_ms(stream.between(20, 150)), Span::from_ms(100));
+        // Each lost message of the background work costs a timeout.
+        scenario.settle = Span::from_ns(8 * scenario.settle.ns());
+    }
+}

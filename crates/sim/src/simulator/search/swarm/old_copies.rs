@@ -10,7 +10,7 @@ use crate::simulator::streams::Stream;
 /// A node comes back on an old copy while it is cut off, and only then takes writes with W = 1. It may restart before it
 /// learns that its disk is old.
 pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
-    let Some((node, at_ms)) = draw_old_copy(stream, scenario) else { return };
+    let (node, at_ms) = draw_old_copy(stream, scenario);
     let (at, alone_ms) = (Span::from_ms(at_ms), stream.between(1_500, 3_500));
     scenario.fault.push(Fault::Partition { at, lasts: Span::from_ms(alone_ms), side: vec![node] });
     set_w(scenario, Span::from_ms(at_ms + 500), node, 1);
@@ -25,7 +25,7 @@ pub(super) fn draw_lone_writes(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// A node comes back on an old copy while another one loses its data too. The nodes assume W = 2, but the buckets have W = 3.
 pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
-    let Some((old, at_ms)) = draw_old_copy(stream, scenario) else { return };
+    let (old, at_ms) = draw_old_copy(stream, scenario);
     set_w(scenario, Span::from_ms(1), 1, 3);
     let (node, nodes) = (old % scenario.cluster.nodes + 1, scenario.cluster.nodes);
     let (at, lasts) = (Span::from_ms(at_ms - 200 + stream.between(0, 400)), Span::from_ms(200));
@@ -41,7 +41,7 @@ pub(super) fn draw_second_loss(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Two nodes come back on old copies, reach only each other, and only then take writes with W = 2.
 pub(super) fn draw_two_apart(stream: &mut Stream, scenario: &mut Scenario) {
-    let Some((first, at_ms)) = draw_old_copy(stream, scenario) else { return };
+    let (first, at_ms) = draw_old_copy(stream, scenario);
     let (at, side) = (Span::from_ms(at_ms), vec![first, first % scenario.cluster.nodes + 1]);
     let (lasts, back) = (Span::from_ms(100), Span::from_ms(stream.between(500, 2_400)));
     scenario.fault.push(Fault::RestoreDisk { at, lasts, node: side[1], back });
@@ -63,10 +63,21 @@ pub(super) fn draw_former_member(stream: &mut Stream, scenario: &mut Scenario) {
 
 /// Each key has one home, and one of them comes back on an old copy. Only the writes since that copy may be lost.
 pub(super) fn draw_only_home(stream: &mut Stream, scenario: &mut Scenario) {
-    if draw_old_copy(stream, scenario).is_some() {
+    if !matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
+        draw_old_copy(stream, scenario);
         let (cluster, one) = (&mut scenario.cluster, QuorumSpec(Quorum::Count(1)));
         (cluster.n, cluster.r, cluster.w) = (1, one, one);
         (scenario.nemesis, scenario.expect.lost_writes_max) = (None, Some(u32::MAX.into()));
+    }
+}
+
+/// Lets disks fail and nodes crash at chosen steps while these old copies are about.
+pub(super) fn draw_further_faults(stream: &mut Stream, scenario: &mut Scenario) {
+    let is_of_one = |fault: &Fault| matches!(fault, Fault::RollBack { nodes, .. } if nodes.len() == 1);
+    if scenario.fault.iter().any(is_of_one) && stream.below(2) == 0 {
+        let nemesis = scenario.nemesis.get_or_insert_default();
+        (nemesis.read_errors, nemesis.write_errors, nemesis.disk_full, nemesis.after) = (1, 1, 1, 3);
+        (nemesis.every, nemesis.lasts) = (Span::from_ms(700), Span::from_ms(400));
     }
 }
 
@@ -80,12 +91,8 @@ pub(super) fn keep_lost_writes_blind(scenario: &mut Scenario) {
     }
 }
 
-/// Replaces the listed faults by one old copy, and returns its node and the time of its return in milliseconds. Faults cannot
-/// set the W of data types, so the function returns `None` for these.
-fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> Option<(u32, u64)> {
-    if matches!(scenario.workload.kind, KindSpec::DataTypes { .. }) {
-        return None;
-    }
+/// Replaces the listed faults by one old copy, and returns its node and the time of its return in milliseconds.
+fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> (u32, u64) {
     resize(scenario, stream.between(4, 6) as u32, pick(stream, &[8, 16]));
     let cluster = &mut scenario.cluster;
     hurry(cluster);
@@ -98,7 +105,7 @@ fn draw_old_copy(stream: &mut Stream, scenario: &mut Scenario) -> Option<(u32, u
         Fault::RollBack { at: Span::from_ms(at_ms), lasts, nodes: vec![node] },
     ];
     scenario.duration = Span::from_ms(at_ms + 6_000);
-    Some((node, at_ms))
+    (node, at_ms)
 }
 
 fn set_w(scenario: &mut Scenario, at: Span, node: u32, w: u8) {

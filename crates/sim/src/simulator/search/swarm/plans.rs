@@ -46,8 +46,9 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut Scenario) {
     }
 }
 
-pub(super) fn draw_careful_operators(stream: &mut Stream, scenario: &mut ScenarioFile) {
+pub(super) fn draw_habits(stream: &mut Stream, scenario: &mut ScenarioFile) {
     scenario.further.cluster.careful_operators = (stream.below(5) == 0).then_some(true);
+    scenario.further.cluster.reuses_names = (stream.below(3) > 0).then_some(true);
 }
 
 /// One node grows to three, and then loses its disk. Its configuration still lists only itself.

@@ -119,3 +119,9 @@ pub(super) fn draw_conditions(stream: &mut Stream, scenario: &mut ScenarioFile) 
     scenario.further.workload.conditional_every =
         (stream.below(5) == 0 && scenario.disk.device.is_none()).then_some(every);
 }
+
+pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    let every = Span::from_ms(pick(stream, &[100, 300]));
+    let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
+    scenario.further.workload.ledger_every = (stream.below(3) == 0 && is_possible).then_some(every);
+}

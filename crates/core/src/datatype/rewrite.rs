@@ -1,0 +1,40 @@
+//! Gives all content of a value one new dot, for an undelete. Under its old dots, a home that still has the tombstone would remove it
+//! with its next change.
+
+use super::{DataType, FieldValue, Map, Set, State};
+use crate::version::Dot;
+
+impl DataType {
+    /// The caller must add `dot` to the clock.
+    pub(crate) fn rewrite(&mut self, dot: Dot) {
+        match &mut self.state {
+            State::Counter(counter) => counter.rewrite(dot),
+            State::Set(set) => set.rewrite(dot),
+            State::Map(map) => map.rewrite(dot),
+            State::Hll(_) | State::GSet(_) => {}
+        }
+    }
+}
+
+impl Set {
+    fn rewrite(&mut self, dot: Dot) {
+        self.0.values_mut().for_each(|dots| dots.replace(dot));
+    }
+}
+
+impl Map {
+    fn rewrite(&mut self, dot: Dot) {
+        for entry in self.0.values_mut() {
+            entry.presence.replace(dot);
+            match &mut entry.value {
+                FieldValue::Counter(counter) => counter.rewrite(dot),
+                FieldValue::Register(register) => {
+                    register.0 = register.value().map(|it| (dot, it.clone())).into_iter().collect()
+                }
+                FieldValue::Map(map) => map.rewrite(dot),
+                FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),
+                FieldValue::Set(set) => set.rewrite(dot),
+            }
+        }
+    }
+}

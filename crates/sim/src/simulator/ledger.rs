@@ -1,0 +1,313 @@
+//! Simulates the *ledger*: a few keys beside the workload that get every kind of request, on every kind of value. Their owners write
+//! numbered entries, delete them, export them and import them again.
+//!
+//! An import brings old dots back, which the ground truth of the workload cannot express. So each key has one owner, who does one
+//! task at a time, and `oracle/ledger.rs` judges the entries alone.
+
+pub(super) mod entries;
+
+use cartwheel_core::id::{CallId, RequestId};
+use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
+use cartwheel_core::listing::ListingReply;
+use cartwheel_core::version::{Policy, Siblings, Value};
+use cartwheel_core::{
+    Answer, ClientError, ClientOp, ClientRequest, Condition, Key, ReadOptions, WriteOptions,
+};
+
+use self::entries::ENTRIES_MAX;
+use super::Simulator;
+use super::agenda::Event;
+use super::oracle::ledger::Intent;
+use super::streams::{Component, Stream, Streams};
+use super::workload::AttemptFailure;
+use crate::node_index::NodeIndex;
+use crate::scenario::{FurtherKeys, Scenario, Span, TypeSpec};
+use crate::views::report::Feature;
+
+const POLL_NS: u64 = 10_000_000;
+/// An owner who wants to import just after a reaping waits no longer than this.
+const REAPING_WAIT_NS: u64 = 3_000_000_000;
+/// The clients of the workload have lower numbers.
+const FIRST_CLIENT: u32 = 1 << 30;
+
+#[derive(Debug)]
+pub(crate) struct Ledger {
+    owners: Vec<Owner>,
+    every_ns: u64,
+    /// The owners delete their keys if this listing names them, as `cartwheel bucket delete` does.
+    listing: Option<CallId>,
+}
+
+#[derive(Debug)]
+struct Owner {
+    key: Key,
+    kind: Option<TypeSpec>,
+    stream: Stream,
+    entries: u8,
+    export: Option<Siblings>,
+    is_listed: bool,
+    step: Step,
+    /// The last request, with its node and the number of that node's start.
+    sent: Option<(ClientRequest, NodeIndex, u32)>,
+    response: Option<Result<Answer, AttemptFailure>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Idle,
+    Reading(Task),
+    /// A request does not show all its features, so these bits name the others.
+    Writing {
+        features: u64,
+    },
+    AwaitingReaping {
+        until_ns: u64,
+    },
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Task {
+    Write,
+    Delete,
+    BucketDelete,
+    Export,
+    Import(Target, Homes),
+}
+
+impl Ledger {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys, streams: Streams) -> Self {
+        let owner = |((key, kind), client)| Owner {
+            key,
+            kind,
+            stream: streams.stream(Component::Client { client }),
+            entries: 0,
+            export: None,
+            is_listed: false,
+            step: Step::Idle,
+            sent: None,
+            response: None,
+        };
+        let owners = entries::keys(scenario, further).into_iter().zip(FIRST_CLIENT..).map(owner).collect();
+        Self { owners, every_ns: further.workload.ledger_every.map_or(0, Span::ns), listing: None }
+    }
+
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.owners.iter().map(|owner| &owner.key)
+    }
+
+    pub fn is_quiet(&self) -> bool {
+        self.owners.iter().all(|owner| owner.sent.is_none())
+    }
+
+    pub fn awaits(&self, call: CallId) -> bool {
+        self.owners.iter().any(|owner| owner.awaits(call))
+    }
+
+    pub fn on_response(&mut self, call: CallId, result: Option<Result<Answer, ClientError>>) {
+        if let Some(owner) = self.owners.iter_mut().find(|owner| owner.awaits(call)) {
+            owner.response = Some(AttemptFailure::of(result, true));
+        }
+    }
+
+    pub fn on_listing(&mut self, reply: &ListingReply) {
+        let Some(part) = reply.result.as_ref().ok().filter(|_| self.listing == Some(reply.call)) else {
+            return;
+        };
+        for owner in &mut self.owners {
+            owner.is_listed |= part.entries.iter().any(|entry| entry.key == owner.key.key());
+        }
+    }
+}
+
+impl Owner {
+    fn awaits(&self, call: CallId) -> bool {
+        self.sent.as_ref().is_some_and(|(request, ..)| request.call == call)
+    }
+}
+
+impl Simulator<'_> {
+    /// Lets an owner look for its response, and take the next step.
+    pub fn on_ledger_timer(&mut self, index: usize) {
+        let owner = &mut self.ledger.owners[index];
+        let is_broken = |(_, node, start): &(ClientRequest, NodeIndex, u32)| {
+            self.nodes[*node].starts != *start || !self.nodes[*node].exists
+        };
+        if let Some((request, node, _)) =
+            owner.sent.take_if(|sent| owner.response.is_some() || is_broken(sent))
+        {
+            let result = owner.response.take().unwrap_or(Err(AttemptFailure::Disconnected));
+            match (std::mem::replace(&mut owner.step, Step::Idle), result) {
+                (Step::Writing { features }, result) => {
+                    self.end_ledger_write(index, request, features, &result)
+                }
+                (Step::Reading(task), Ok(read)) => self.finish_ledger_task(index, node, task, &read),
+                (Step::Reading(Task::Import(target, Homes::All)), Err(_)) => {
+                    self.read_ledger(index, node, Task::Import(target, Homes::Majority));
+                }
+                _ => {}
+            }
+        } else if owner.sent.is_none() {
+            if !self.agenda.is_fault_phase() {
+                return;
+            }
+            self.begin_ledger_task(index);
+        }
+        let owner = &mut self.ledger.owners[index];
+        let pause_ns = if let Step::Idle = owner.step {
+            owner.stream.between(0, self.ledger.every_ns.saturating_mul(2))
+        } else {
+            0
+        };
+        self.agenda.schedule(pause_ns.max(POLL_NS), Event::Ledger { owner: index });
+    }
+
+    fn draw_ledger_node(&mut self, index: usize) -> Option<NodeIndex> {
+        let serving = self.nodes.serving();
+        serving.get(self.ledger.owners[index].stream.index(serving.len().max(1))).copied()
+    }
+
+    fn begin_ledger_task(&mut self, index: usize) {
+        let Some(node) = self.draw_ledger_node(index) else { return };
+        let (owner, process) = (&mut self.ledger.owners[index], &self.nodes[node]);
+        let Some(status) = process.status() else { return };
+        let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
+        let import = Task::Import(target, target.homes_to_read());
+        let task = match (owner.step, owner.stream.below(40)) {
+            (Step::AwaitingReaping { until_ns }, _) => {
+                let reaped = self
+                    .nodes
+                    .home_states(&status.cluster().ring, &owner.key)
+                    .any(|(_, held)| held.is_empty());
+                if !reaped && self.agenda.now() < until_ns {
+                    return;
+                }
+                import
+            }
+            _ if std::mem::take(&mut owner.is_listed) => Task::BucketDelete,
+            (_, 0) if owner.kind.is_none() => {
+                let call = *self.ledger.listing.insert(self.calls.next_id());
+                return self.begin_listing(
+                    call,
+                    node,
+                    index as u64 % u64::from(self.scenario.workload.buckets),
+                );
+            }
+            (_, 0..8) if owner.export.is_some() => import,
+            (_, 0..16) => Task::Export,
+            (_, 16..23) => Task::Delete,
+            (_, 23..31) => Task::Write,
+            _ => {
+                let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
+                return self.finish_ledger_task(index, node, Task::Write, &unread);
+            }
+        };
+        self.read_ledger(index, node, task);
+    }
+
+    fn read_ledger(&mut self, index: usize, node: NodeIndex, task: Task) {
+        let options = match task {
+            Task::Write | Task::Delete => ReadOptions::default(),
+            Task::BucketDelete | Task::Export => Homes::Majority.read_options(),
+            Task::Import(_, homes) => homes.read_options(),
+        };
+        self.send_ledger_request(index, node, Step::Reading(task), None, ClientOp::Get(options));
+    }
+
+    fn finish_ledger_task(&mut self, index: usize, node: NodeIndex, task: Task, read: &Answer) {
+        let (owner, is_found) = (&mut self.ledger.owners[index], read.siblings.is_found());
+        let condition = if is_found { Condition::NotModified(read.context()) } else { Condition::NoneMatch };
+        let options = WriteOptions {
+            condition: (owner.stream.below(5) == 0).then_some(condition),
+            ..WriteOptions::default()
+        };
+        let delete = |options| ClientOp::Put { context: read.context(), value: Value::Tombstone, options };
+        let (intent, op, name, feature) = match (task, &owner.export) {
+            (Task::Export, _) if is_found => return owner.export = Some(read.siblings.clone()),
+            (Task::Delete, _) if is_found => (Intent::Delete, delete(options), None, None),
+            (Task::BucketDelete, _) if is_found => {
+                (Intent::Delete, delete(WriteOptions::default()), None, Some(Feature::BucketDelete))
+            }
+            (Task::Write, _) if owner.entries < ENTRIES_MAX => {
+                let number = owner.entries;
+                owner.entries += 1;
+                let ttl = u32::from(self.scenario.expiry.is_some() && owner.stream.below(3) == 0);
+                let op = entries::write(
+                    owner.kind,
+                    number,
+                    read.context(),
+                    WriteOptions { ttl: Some(ttl), ..options },
+                );
+                // All owners use this name for their entry with this number.
+                let name = number
+                    .is_multiple_of(2)
+                    .then_some(RequestId(u128::from(FIRST_CLIENT) << 65 | u128::from(number)));
+                (Intent::Write(entries::entry(number)), op, name, name.map(|_| Feature::SharedName))
+            }
+            (Task::Import(target, homes), Some(export)) => {
+                let deletes = if owner.stream.below(2) == 0 { Deletes::Keep } else { Deletes::Undo };
+                let (outcome, Some(siblings)) = target.decide(export, (read, homes), deletes) else { return };
+                let op = ClientOp::Merge { siblings, options: WriteOptions::default() };
+                (
+                    Intent::Import(entries::of(export), outcome),
+                    op,
+                    None,
+                    (outcome == Outcome::Undeleted).then_some(Feature::Undelete),
+                )
+            }
+            _ => return,
+        };
+        let key = owner.key.clone();
+        self.inform(|oracle, snapshot| oracle.ledger.on_write(snapshot, &key, read, intent, &op));
+        self.send_ledger_request(
+            index,
+            node,
+            Step::Writing { features: feature.map_or(0, Feature::bit) },
+            name,
+            op,
+        );
+    }
+
+    /// An owner repeats a write once under its name if it has failed, and sometimes as if the response were lost.
+    fn end_ledger_write(
+        &mut self,
+        index: usize,
+        sent: ClientRequest,
+        features: u64,
+        result: &Result<Answer, AttemptFailure>,
+    ) {
+        let is_first = features & Feature::RepeatedName.bit() == 0;
+        let repeats = is_first && (result.is_err() || self.ledger.owners[index].stream.below(20) == 0);
+        if result.as_ref().map_or_else(AttemptFailure::is_maybe_done, |_| repeats) {
+            self.oracle.ledger.on_unknown_outcome(&sent.key);
+        }
+        if repeats && let Some(node) = self.draw_ledger_node(index) {
+            let step = Step::Writing { features: features | Feature::RepeatedName.bit() };
+            self.send_ledger_request(index, node, step, Some(sent.request), sent.op);
+        } else if result.is_ok() {
+            self.oracle.ledger.on_acknowledged(&sent.key);
+            self.meter.features.note_key(sent.key, features);
+            let owner = &mut self.ledger.owners[index];
+            if matches!(sent.op, ClientOp::Put { value: Value::Tombstone, .. })
+                && owner.export.is_some()
+                && owner.stream.below(2) == 0
+            {
+                owner.step = Step::AwaitingReaping { until_ns: self.agenda.now() + REAPING_WAIT_NS };
+            }
+        }
+    }
+
+    fn send_ledger_request(
+        &mut self,
+        index: usize,
+        node: NodeIndex,
+        step: Step,
+        name: Option<RequestId>,
+        op: ClientOp,
+    ) {
+        let (owner, call) = (&mut self.ledger.owners[index], self.calls.next_id());
+        let request = name.unwrap_or(RequestId(u128::from(FIRST_CLIENT) << 64 | u128::from(call.0)));
+        let request = ClientRequest { call, request, key: owner.key.clone(), op, timeout: None };
+        (owner.step, owner.sent) = (step, Some((request.clone(), node, self.nodes[node].starts)));
+        self.agenda.schedule(0, Event::Request { node, request: Box::new(request) });
+    }
+}

@@ -1,0 +1,48 @@
+//! Lets a new node take the name and the address of one that has gone. Reports go on calling each node by its number.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::membership::{Callee, base_name, member_name, next_name};
+use cartwheel_core::message::Message;
+
+use crate::node_index::NodeIndex;
+
+/// The names of the nodes that have taken that of another one.
+#[derive(Debug, Default)]
+pub(crate) struct Names(BTreeMap<NodeIndex, String>);
+
+impl Names {
+    pub fn of(&self, node: NodeIndex) -> String {
+        self.0.get(&node).cloned().unwrap_or_else(|| node.to_string())
+    }
+
+    fn is_known(&self, name: &str) -> bool {
+        name == base_name(name) || self.0.values().any(|known| known == name)
+    }
+
+    /// Returns the generation that an operator or a configuration means by `name`.
+    pub fn latest(&self, name: &str) -> String {
+        member_name(name, |it| self.is_known(it))
+    }
+
+    /// Returns the node that now listens at the address of `node`, if that is another one.
+    pub fn heir(&self, node: NodeIndex) -> Option<NodeIndex> {
+        if self.0.is_empty() {
+            return None;
+        }
+        let latest = self.latest(base_name(&self.of(node)));
+        self.0.iter().find(|(heir, name)| **heir != node && **name == latest).map(|(heir, _)| *heir)
+    }
+
+    pub fn pass_on(&mut self, gone: NodeIndex, heir: NodeIndex) {
+        self.0.insert(heir, next_name(&self.of(gone), |it| self.is_known(it)));
+    }
+
+    /// Returns the node that gets a message for `called`.
+    pub fn receiver(&self, called: NodeIndex, message: &Message) -> NodeIndex {
+        let takes = |heir: &NodeIndex| {
+            Callee::of(&self.of(called), &self.of(*heir)).is_some_and(|callee| callee.takes(message))
+        };
+        self.heir(called).filter(takes).unwrap_or(called)
+    }
+}

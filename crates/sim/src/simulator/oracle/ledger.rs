@@ -1,0 +1,204 @@
+//! Judges the keys of the [ledger](crate::simulator::ledger) by their entries: what was written or imported stays, what was deleted
+//! stays away, and no counter counts an entry twice.
+//!
+//! Reads can be stale, and failed writes can take effect late. So the oracle looks at the disks, to know whether a write is
+//! concurrent with another one.
+
+use std::collections::BTreeMap;
+
+use cartwheel_check::Exemption;
+use cartwheel_core::datatype::Op;
+use cartwheel_core::import::Outcome;
+use cartwheel_core::version::{Expiry, Policy, Siblings};
+use cartwheel_core::{Answer, ClientOp, Key};
+
+use super::{ClusterSnapshot, Findings, Promise};
+use crate::scenario::{FurtherKeys, Scenario};
+use crate::simulator::ledger::entries::{self, DOUBLED, Entries};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Intent {
+    Write(Entries),
+    Delete,
+    Import(Entries, Outcome),
+}
+
+#[derive(Debug, Default)]
+pub struct LedgerOracle(BTreeMap<Key, Account>);
+
+#[derive(Debug, Default)]
+struct Account {
+    is_data_type: bool,
+    claims: Claims,
+    /// These claims are added if the running write is acknowledged.
+    pending: Claims,
+    imported: Entries,
+    /// A write of unknown outcome may still take effect. The fence of a reaping ends that.
+    is_in_doubt: bool,
+    is_pruned: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Claims {
+    present: Entries,
+    /// This entry must be present even if the bucket keeps only one value.
+    latest: Entries,
+    absent: Entries,
+}
+
+impl LedgerOracle {
+    pub fn new(scenario: &Scenario, further: &FurtherKeys) -> Self {
+        let keys = entries::keys(scenario, further).into_iter();
+        Self(
+            keys.map(|(key, kind)| (key, Account { is_data_type: kind.is_some(), ..Account::default() }))
+                .collect(),
+        )
+    }
+
+    /// The oracles that need the ground truth leave such a key out.
+    pub fn judges(&self, key: &Key) -> bool {
+        self.0.contains_key(key)
+    }
+
+    pub fn on_write(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        key: &Key,
+        read: &Answer,
+        intent: Intent,
+        op: &ClientOp,
+    ) {
+        let Some(account) = self.0.get_mut(key) else { return };
+        let (seen, shown) = (read.context().0, entries::of(&read.siblings));
+        let mut stored = snapshot.copies(key).flat_map(|(_, held)| held.versions());
+        let is_current = !account.is_in_doubt && stored.all(|version| seen.contains(version.dot));
+        let (claims, mut pending) = (&mut account.claims, Claims::default());
+        if let ClientOp::Put { .. } = op {
+            account.is_pruned |= !account.is_data_type
+                && seen.entries().len() > snapshot.processes[0].config.past_entries_max as usize;
+            // A stale context can contain an imported entry that its read does not show.
+            claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
+            pending.absent = if is_current { shown } else { 0 };
+        }
+        if let ClientOp::Update { op: Op::Counter(_), .. } = op {
+            // If the coordinator has missed a delete, its earlier counts survive with the new one.
+            snapshot.copies(key).for_each(|(_, held)| claims.absent &= !entries::of(held));
+        }
+        let expires = match op {
+            ClientOp::Put { options, .. } | ClientOp::Update { options, .. } => options.ttl > Some(0),
+            ClientOp::Merge { siblings, .. } => siblings.next_expiry() != Expiry::NEVER,
+            ClientOp::Get(_) => false,
+        };
+        match intent {
+            Intent::Write(entry) => pending.present = entry,
+            Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
+                (claims.absent, account.imported) = (claims.absent & !exported, account.imported | exported);
+                // If a disk still has a value, the import may meet a delete that is under way.
+                let is_deleted =
+                    !account.is_in_doubt && !snapshot.copies(key).any(|(_, held)| held.is_found());
+                let is_whole =
+                    read.siblings.is_empty() || matches!(intent, Intent::Import(_, Outcome::Undeleted));
+                pending.present = if is_deleted && is_whole { exported } else { 0 };
+            }
+            Intent::Import(..) | Intent::Delete => {}
+        }
+        if expires {
+            pending.present = 0;
+            claims.present *= u64::from(!account.is_data_type);
+        }
+        (claims.latest, pending.latest) =
+            (0, if is_current && pending.present.is_power_of_two() { pending.present } else { 0 });
+        account.pending = pending;
+    }
+
+    pub fn on_unknown_outcome(&mut self, key: &Key) {
+        self.0.get_mut(key).into_iter().for_each(|account| account.is_in_doubt = true);
+    }
+
+    pub fn on_reaped(&mut self, key: &Key) {
+        self.0.get_mut(key).into_iter().for_each(|account| account.is_in_doubt = false);
+    }
+
+    pub fn on_acknowledged(&mut self, key: &Key) {
+        let Some(Account { claims, pending, .. }) = self.0.get_mut(key) else { return };
+        *claims = Claims {
+            present: claims.present | pending.present,
+            latest: pending.latest,
+            absent: claims.absent | pending.absent,
+        };
+    }
+
+    /// A fault has destroyed copies of the keys for which `is_hit` is true, or has put older ones in their place.
+    pub fn on_copies_lost(
+        &mut self,
+        snapshot: &ClusterSnapshot<'_>,
+        is_hit: impl Fn(&Key) -> bool,
+        findings: &mut Findings,
+    ) {
+        for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
+            let left = entries::of(&merged(snapshot.readable_copies(key)));
+            if claims.present & !left != 0 && findings.one_value.period(key).is_none() {
+                findings.exempt(Exemption::LastCopyDestroyed);
+            }
+            *claims = Claims { present: claims.present & left, latest: 0, absent: claims.absent & !left };
+            *pending = Claims::default();
+        }
+    }
+
+    pub fn finish(&self, snapshot: &ClusterSnapshot<'_>, findings: &mut Findings) {
+        for (key, Account { claims, is_pruned, .. }) in &self.0 {
+            let members = snapshot.processes.iter().filter(|process| !process.is_gone());
+            let held = entries::of(&merged(members.map(|process| process.disk.read(key))));
+            let present =
+                if findings.one_value.period(key).is_some() { claims.latest } else { claims.present };
+            let absent = if *is_pruned { 0 } else { claims.absent };
+            for (promise, cases, wrong, what) in [
+                (
+                    Promise::DurableAck,
+                    present,
+                    present & !(held | held >> 1),
+                    "is gone, although it was written or imported",
+                ),
+                (Promise::NoResurrect, absent, absent & held, "is back, although it was deleted or replaced"),
+                (Promise::OncePerRequest, 0, held & DOUBLED, "is counted twice"),
+            ] {
+                findings.count(promise, cases.count_ones() as usize);
+                if wrong != 0 {
+                    findings.add(promise, || {
+                        format!("at the end, entry {} of {key} {what}", wrong.trailing_zeros() / 2)
+                    });
+                }
+            }
+        }
+    }
+}
+
+fn merged<'a>(states: impl Iterator<Item = &'a Siblings>) -> Siblings {
+    states.fold(Siblings::default(), |all, state| all.merge(state, Policy::KeepSiblings))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ScenarioFile;
+    use crate::simulator::{Observers, Simulator};
+
+    #[test]
+    fn entries_that_vanish_without_a_fault_are_found() {
+        let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
+            [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
+        let scenario: ScenarioFile = text.parse().unwrap();
+        for is_wiped in [false, true] {
+            let mut simulator = Simulator::new(&scenario, &scenario.further, 1, Observers::default());
+            simulator.run();
+            simulator
+                .nodes
+                .iter_mut()
+                .filter(|_| is_wiped)
+                .for_each(|process| process.disk = process.new_disk());
+            let mut findings = Findings::default();
+            simulator.inform(|oracle, snapshot| oracle.ledger.finish(snapshot, &mut findings));
+            assert_eq!(findings.examples(Promise::DurableAck).is_empty(), !is_wiped);
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! Draws a cluster with a past, in which the rare events all come at one moment.
+
+use cartwheel_core::Quorum;
+
+use super::pick;
+use super::service::draw_plain_cluster;
+use super::shapes::{hurry, keep_harmless_faults};
+use crate::scenario::{DiskDamage, Fault, QuorumSpec, ScenarioFile, Span};
+use crate::simulator::streams::Stream;
+
+/// A node has left, and joins again under its name. Meanwhile N rises, an operator may cancel that, and W - 1 nodes lose data.
+pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
+    if stream.below(80) != 0 || scenario.workload.keys > 150 || scenario.disk.device.is_some() {
+        return;
+    }
+    let (listing, expiry) = (scenario.listing, scenario.expiry.take());
+    draw_plain_cluster(stream, scenario, Span::from_ms(1_000));
+    (scenario.listing, scenario.expiry) = (listing, expiry);
+    let cluster = &mut scenario.cluster;
+    hurry(cluster);
+    (cluster.nodes, cluster.spares, cluster.n, cluster.w) = (6, 1, 4, QuorumSpec(Quorum::Count(4)));
+    (cluster.anti_entropy_interval, cluster.reap_after) =
+        (Span::from_ms(100), Span::from_ms(pick(stream, &[50, 1_500])));
+    let [soon, at, lasts] = [300, 5_000, stream.between(10, 400)].map(Span::from_ms);
+    let mut faults =
+        vec![Fault::Leave { at: soon, node: 6 }, Fault::Join { at, node: 7 }, Fault::RaiseN { at, n: 5 }];
+    faults.extend(
+        (stream.below(2) == 0)
+            .then(|| Fault::Cancel { at: Span::from_ms(stream.between(5_000, 5_600)), dead: Vec::new() }),
+    );
+    let at = Span::from_ms(stream.between(4_700, 5_800));
+    faults.extend([2, 3].map(|node| Fault::RestoreDisk {
+        at,
+        lasts,
+        node,
+        back: Span::from_ms(stream.between(200, 4_500)),
+    }));
+    let (node, bucket, node_confirms, allow_mult, last_write_wins) = (4, 0, None, None, None);
+    faults.push(match stream.below(3) {
+        0 => Fault::WipeDisk { at, lasts, node },
+        1 => Fault::DamageDisk { at, lasts, node, what: DiskDamage::Block },
+        _ => Fault::SetBucketProps {
+            at: soon,
+            node,
+            bucket,
+            n_val: Some(3),
+            node_confirms,
+            allow_mult,
+            last_write_wins,
+        },
+    });
+    faults.sort_by_key(Fault::at);
+    (scenario.fault, scenario.duration) = (faults, Span::from_ms(9_000));
+    scenario.further.cluster.reuses_names = Some(true);
+    keep_harmless_faults(scenario);
+    scenario.nemesis.get_or_insert_default().every = Span::from_ms(2_500);
+}
