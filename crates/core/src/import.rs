@@ -4,19 +4,23 @@
 //! mistaken for writes of this one. An import is therefore like a replica that returns: it replaces only what its writers had read.
 //!
 //! There is one exception. The homes of a key do not reap its tombstone at the same moment, so a home that has not answered may
-//! still have one, which would delete the imported versions. They get other dots then.
+//! still have one, which would delete the imported versions. They get other dots then. Nor is a get of all homes a snapshot:
+//! a repair can move the tombstone past it. So versions that this cluster has written always get other dots if their key is missing.
 
 #[cfg(test)]
 mod laws;
 mod renaming;
 
+use alloc::vec::Vec;
+
 use self::renaming::Renaming;
+use crate::id::StoreId;
 use crate::time::WallTime;
 use crate::version::{Policy, SIBLINGS_MAX, Siblings, Value, Version};
 use crate::{Answer, Quorum, ReadOptions};
 
 /// A node gathers these facts before it reads a key for an import ([`Status::import_target`](crate::Status::import_target)).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Target {
     pub(crate) policy: Policy,
     /// The time by which gets let values expire.
@@ -24,6 +28,8 @@ pub struct Target {
     /// The cluster's fence. Each member has raised it between a delete and the reaping of its tombstone.
     pub(crate) fence: u64,
     pub(crate) has_suspected_home: bool,
+    /// The stores of all present and former members.
+    pub(crate) stores: Vec<StoreId>,
 }
 
 /// The homes that have answered the get before an import.
@@ -117,7 +123,10 @@ impl Target {
             // An import that has failed may have left fewer than W copies.
             true if merged.is_same_set(&held.siblings) => (Outcome::Unchanged, Some(state)),
             // While the homes remember the history of the export, none has reaped it.
-            true if earlier.is_some() || homes == Homes::All || self.fence == 0 => {
+            true if earlier.is_some()
+                || (homes == Homes::All && !self.has_written(exported))
+                || self.fence == 0 =>
+            {
                 (Outcome::Imported, Some(state))
             }
             true => {
@@ -125,6 +134,10 @@ impl Target {
                 (Outcome::Imported, Some(self.with_times(&renamed, |it| it.written_at.max(self.now))))
             }
         }
+    }
+
+    fn has_written(&self, state: &Siblings) -> bool {
+        state.context().0.entries().iter().any(|dot| self.stores.contains(&dot.actor.store))
     }
 
     /// Changes the times only where they decide which version wins.

@@ -213,6 +213,12 @@ impl<'a> Status<'a> {
             policy: self.effective_props_of_key(key).policy,
             now: self.node.env.cluster_time(now).for_reads,
             fence: self.cluster().fence,
+            stores: self
+                .cluster()
+                .members
+                .iter()
+                .flat_map(|(_, member)| member.boots.keys().copied())
+                .collect(),
             has_suspected_home: self.homes_among(key, &[self.suspected(), self.down()].concat()) > 0,
         }
     }

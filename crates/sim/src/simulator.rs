@@ -179,7 +179,7 @@ impl<'a> Simulator<'a> {
             }
             if self.inform(|oracle, snapshot| oracle.inspect(snapshot)) {
                 self.nodes.indexes().for_each(|node| self.nodes.update_ring(self.agenda.now(), node));
-                self.nodes.rings.forget(self.agenda.now());
+                self.nodes.rings.forget(at, self.scenario.cluster.request_timeout.ns());
                 self.meter.features.end_moment(at, &self.nodes);
                 let (checkpoints, mut evidence) = self.evidence();
                 checkpoints.forget_old_writes(&mut evidence);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{bucket_name, name};
 use crate::cluster::client::Client;
-use crate::output::print_progress;
+use crate::output::{as_text, print_progress};
 
 #[derive(Clone, clap::Args)]
 pub struct NameArgs {
@@ -167,7 +167,14 @@ impl fmt::Display for Bucket {
 
 /// A name that no command can have escaped stays as it is.
 fn unescaped(name: &UserBytes) -> UserBytes {
-    str::from_utf8(&name.0).ok().and_then(unescape).map_or_else(|| name.clone(), UserBytes)
+    let is_printed_so = |it: &UserBytes| {
+        [it.to_string(), it.0.escape_ascii().to_string(), as_text(&String::from_utf8_lossy(&it.0))]
+            .iter()
+            .any(|text| text.as_bytes() == name.0)
+    };
+    let has_odd_byte = |it: &UserBytes| it.0.iter().any(|byte| !matches!(byte, b' '..=b'~'));
+    let bytes = str::from_utf8(&name.0).ok().and_then(unescape).map(UserBytes);
+    bytes.filter(|it| has_odd_byte(it) && is_printed_so(it)).unwrap_or_else(|| name.clone())
 }
 
 fn unescape(mut text: &str) -> Option<Vec<u8>> {
@@ -179,7 +186,6 @@ fn unescape(mut text: &str) -> Option<Vec<u8>> {
         (kind, text) = escape.split_at_checked(1)?;
         match kind {
             "\\" | "'" | "\"" => bytes.extend(kind.bytes()),
-            "0" => bytes.push(0),
             "t" => bytes.push(b'\t'),
             "n" => bytes.push(b'\n'),
             "r" => bytes.push(b'\r'),
@@ -188,8 +194,7 @@ fn unescape(mut text: &str) -> Option<Vec<u8>> {
                 bytes.push(hex(digits)? as u8);
             }
             "u" => {
-                (digits, text) =
-                    text.strip_prefix('{').map_or(text.split_at_checked(4), |it| it.split_once('}'))?;
+                (digits, text) = text.split_at_checked(4)?;
                 bytes.extend(char::from_u32(hex(digits)?)?.to_string().bytes());
             }
             _ => return None,
@@ -211,8 +216,12 @@ mod tests {
                 assert_eq!(unescape(&printed).as_ref(), Some(&name.0), "{printed}");
             }
         }
-        assert_eq!(unescape(r"\0\u{202e}\u001b0"), Some("\0\u{202e}\x1b0".into()));
-        for text in [r"a\", r"\ä", r"\d", r"\x1", r"\x+1", r"\u{d800}", r"\u{1"] {
+        for (given, meant) in
+            [(r"\u001b0", "\x1b0"), (r"a\\", r"a\\"), (r"\x41", r"\x41"), (r"\u{85}", r"\u{85}")]
+        {
+            assert_eq!(unescaped(&UserBytes(given.into())).0, meant.as_bytes());
+        }
+        for text in [r"a\", r"\ä", r"\d", r"\x1", r"\x+1", r"\ud800", r"\u{1"] {
             assert_eq!(unescape(text), None, "{text}");
         }
     }

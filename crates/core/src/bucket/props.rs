@@ -494,7 +494,7 @@ impl fmt::Display for PropsError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Replicas { asked, n } => {
-                write!(f, "n_val = {asked}: allowed are 1..={n} (the cluster's n)")
+                write!(f, "n_val = {asked}: allowed are 1..={n} (the cluster's n, or its type's n_val)")
             }
             Self::Quorum { name, asked, least, n } => {
                 write!(f, "{name} = {asked}: allowed are {least}..={n} (n_val), one, quorum, all")

@@ -189,13 +189,14 @@ cartwheel_laws::laws! {
         agreed.deferred().is_empty()
     }
 
-    fn a_change_replaces_all_siblings(kind: u8, steps: Vec<Step>) -> bool {
+    fn a_change_replaces_all_siblings_but_deletes(kind: u8, steps: Vec<Step>) -> bool {
         let kind = KINDS[usize::from(kind) % KINDS.len()];
         let mut world = run(kind, &steps);
         let before = world.converge(kind);
         let is_accepted = world.change(0, op(kind, 6), None).is_some();
         let after = world.value(0, kind);
-        !is_accepted || (world.records[0].siblings.versions().len() == 1 && after.clock().covers(before.clock()))
+        let values = world.records[0].siblings.versions().iter().filter(|it| it.value != Value::Tombstone);
+        !is_accepted || (values.count() == 1 && after.clock().covers(before.clock()))
     }
 
     /// This holds after any number of retries at any store.

@@ -73,9 +73,10 @@ impl MergedValue {
         Self::of(siblings, values.next()?).value
     }
 
-    /// Leaves the tombstones of deletes beside the next version. If that expires, it forgets what they have removed.
-    pub(crate) fn spare_deletes(&mut self) {
+    /// Leaves the tombstones of deletes beside the next version. If that or a later one expires, it forgets what they have removed.
+    pub(crate) fn sparing_deletes(mut self) -> Self {
         self.foreign.extend(&self.tombstones);
+        self
     }
 
     fn merge(&mut self, other: &Arc<DataType>) {

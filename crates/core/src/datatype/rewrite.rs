@@ -29,7 +29,7 @@ impl Map {
             match &mut entry.value {
                 FieldValue::Counter(counter) => counter.rewrite(dot),
                 FieldValue::Register(register) => {
-                    register.0 = register.value().map(|it| (dot, it.clone())).into_iter().collect()
+                    register.0 = register.value().map(|it| (dot, it.clone())).into_iter().collect();
                 }
                 FieldValue::Map(map) => map.rewrite(dot),
                 FieldValue::Flag(flag) => flag.0 = flag.0.dots().iter().map(|_| dot).collect(),

@@ -19,13 +19,14 @@ struct History {
     policy: Policy,
     replicas: [Siblings; 3],
     now: u64,
+    stores: Vec<StoreId>,
 }
 
 impl History {
     fn new(kind: u8) -> Self {
         let policies = [Policy::LastWriteWins, Policy::OneValue];
         let policy = policies.get(usize::from(kind % 6)).copied().unwrap_or_default();
-        Self { kind: kind % 6, policy, replicas: Default::default(), now: 0 }
+        Self { kind: kind % 6, policy, replicas: Default::default(), now: 0, stores: Vec::new() }
     }
 
     /// In each step, a replica merges another one, and writes. At the end all agree, and the function returns their export.
@@ -89,7 +90,8 @@ impl History {
     ) -> (Outcome, Siblings) {
         self.now += 10;
         let (policy, now) = (self.policy, WallTime(self.now));
-        let target = Target { policy, now, fence: self.now, has_suspected_home: false };
+        let target =
+            Target { policy, now, fence: self.now, has_suspected_home: false, stores: self.stores.clone() };
         let (outcome, state) =
             target.decide(file, (&Answer::new(held, policy, None, Vec::new()), homes), deletes);
         (outcome, held.merge(&state.unwrap_or_default(), policy))
@@ -137,6 +139,14 @@ cartwheel_laws::laws! {
             state = present.merge(&absent, history.policy);
             outcome == Outcome::Imported && history.content(&state) == history.content(&file)
         })
+    }
+
+    fn an_own_export_outlives_a_tombstone_that_all_homes_have_missed(kind: u8, steps: Steps) -> bool {
+        let mut history = History { stores: vec![StoreId(1)], ..History::new(kind) };
+        let file = history.play(steps);
+        let missed = history.delete(&file);
+        let (_, state) = history.import(&file, &Siblings::default(), Homes::All, Deletes::Keep);
+        history.content(&state.merge(&missed, history.policy)) == history.content(&file)
     }
 
     fn a_repeated_import_changes_nothing(kind: u8, steps: Steps, first: bool, second: bool) -> bool {

@@ -122,14 +122,17 @@ impl Rescue {
         let may_be_new = !order.needs_hints || matches!(self.parts.last(), Some(Part::Hints(_)));
         let defaults = cx.env.config.effective_props();
         for (key, siblings) in records {
-            let siblings =
-                match order.has_single_homes && order.cluster.effective_props(&key, &defaults).n == 1 {
-                    true => siblings,
-                    false if may_be_new => {
-                        new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number))
-                    }
-                    false => continue,
-                };
+            // If the bucket has got more homes since the copy, they may not have fetched its keys.
+            let is_single = |cluster: &Arc<Cluster>| cluster.effective_props(&key, &defaults).n == 1;
+            let siblings = match order.has_single_homes
+                && [&order.cluster, &cx.env.cluster].into_iter().any(is_single)
+            {
+                true => siblings,
+                false if may_be_new => {
+                    new_versions(&siblings, cx.env.boot.store, &(order.first_boot..=cx.env.boot.number))
+                }
+                false => continue,
+            };
             if siblings.is_empty() {
                 continue;
             }

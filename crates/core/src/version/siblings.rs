@@ -226,7 +226,8 @@ impl Siblings {
             let merged = ours.merge(&theirs, policy);
             return match policy {
                 Policy::KeepSiblings => merged,
-                _ => merged.with_pasts_of(self.0.iter().chain(other.versions())),
+                _ => Self::with_pasts_of_copies(merged.0.to_vec(), other)
+                    .with_pasts_of(self.0.iter().chain(other.versions())),
             };
         }
         if self.has_expiry() || other.has_expiry() {
@@ -269,13 +270,17 @@ impl Siblings {
         }
         let mut merged = Vec::with_capacity(kept + added);
         merged.extend(self.0.iter().filter(is_kept).cloned());
-        for ours in &mut merged {
-            // Their copy may have won against versions that ours has not met.
-            other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
-        }
         merged.extend(other.0.iter().filter(is_added).cloned());
         merged.sort_by_key(|version| version.dot);
-        Self(Arc::from(merged))
+        Self::with_pasts_of_copies(merged, other)
+    }
+
+    /// The copy of a version in `other` may have won against versions and attempts that ours has not met.
+    fn with_pasts_of_copies(mut versions: Vec<Version>, other: &Self) -> Self {
+        for ours in &mut versions {
+            other.by_dot(ours.dot).into_iter().for_each(|theirs| ours.past.join(&theirs.past));
+        }
+        Self(Arc::from(versions))
     }
 
     /// Adds the past of each of `versions` that was replaced to the version that has replaced it. A version that has won by its time

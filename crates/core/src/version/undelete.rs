@@ -11,7 +11,7 @@ use crate::id::StoreId;
 use crate::time::WallTime;
 
 impl Siblings {
-    /// Returns the values of this state as new versions, which replace this state and everything in `deleted`.
+    /// Returns the values of this state as new versions, which replace this state and outlive everything in `deleted`.
     ///
     /// The new dots are a hash of both. So they name these versions only, and a repetition gives no further siblings.
     #[must_use]
@@ -36,7 +36,8 @@ impl Siblings {
                     // Removes would wait for ever for dots that are in the context, but not in the clock.
                     let known = [past.entries(), &[dot]].concat();
                     Arc::make_mut(&mut merged).delete(&VersionVector::EMPTY, &known);
-                    (Value::DataType(merged), past.clone())
+                    // The tombstone stays, as it does beside a change.
+                    (Value::DataType(merged), self.context().0.with_latest(WallTime::default()))
                 }
                 Value::DataType(_) | Value::Tombstone => continue,
             };

@@ -137,7 +137,7 @@ fn an_empty_member_of_a_restored_cluster_fetches_its_data() {
 }
 
 #[test]
-fn a_bucket_with_one_home_keeps_only_its_own_keys_of_an_old_copy() {
+fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_an_old_copy() {
     let (mut cluster, single) = (TestCluster::new(3), key_in(b"default", b"single"));
     let props = Props { n_val: Some(1), ..Props::default() };
     cluster.administer(1, AdminOp::SetProps { bucket: Bucket::of(&single), props });
@@ -147,6 +147,7 @@ fn a_bucket_with_one_home_keeps_only_its_own_keys_of_an_old_copy() {
     assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [2, 1, 1]);
     let copy = cluster.copy_disk(1);
     cluster.lose_disk(1);
+    cluster.administer(2, AdminOp::ResetProps { bucket: Bucket::of(&single) });
     cluster.advance(LONG);
     delete_and_reap(&mut cluster);
     cluster.restart_all(vec![copy]);

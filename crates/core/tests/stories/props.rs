@@ -175,6 +175,6 @@ fn setting_properties_succeeds_once_they_are_on_the_disk() {
     cluster.restart_beside_silent_peers(2);
     assert_eq!(cluster.props(2), props);
     set(&mut cluster, 2, Props { n_val: Some(4), ..Props::default() });
-    let refused = "n2 refuses: n_val = 4: allowed are 1..=3 (the cluster's n)";
+    let refused = "n2 refuses: n_val = 4: allowed are 1..=3 (the cluster's n, or its type's n_val)";
     assert_eq!(cluster.log.last().map(String::as_str), Some(refused));
 }

@@ -52,7 +52,7 @@ struct Owner {
     response: Option<Result<Answer, AttemptFailure>>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum Step {
     Idle,
     Reading(Task),
@@ -65,7 +65,7 @@ enum Step {
     },
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 enum Task {
     Write,
     Delete,
@@ -138,7 +138,7 @@ impl Simulator<'_> {
             let result = owner.response.take().unwrap_or(Err(AttemptFailure::Disconnected));
             match (std::mem::replace(&mut owner.step, Step::Idle), result) {
                 (Step::Writing { features }, result) => {
-                    self.end_ledger_write(index, request, features, &result)
+                    self.end_ledger_write(index, request, features, &result);
                 }
                 (Step::Reading(task), Ok(read)) => self.finish_ledger_task(index, node, task, &read),
                 (Step::Reading(Task::Import(target, Homes::All)), Err(_)) => {
@@ -171,9 +171,10 @@ impl Simulator<'_> {
         let (owner, process) = (&mut self.ledger.owners[index], &self.nodes[node]);
         let Some(status) = process.status() else { return };
         let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
-        let import = Task::Import(target, target.homes_to_read());
-        let task = match (owner.step, owner.stream.below(40)) {
-            (Step::AwaitingReaping { until_ns }, _) => {
+        let homes = target.homes_to_read();
+        let import = Task::Import(target, homes);
+        let task = match (&owner.step, owner.stream.below(40)) {
+            (&Step::AwaitingReaping { until_ns }, _) => {
                 let reaped = self
                     .nodes
                     .home_states(&status.cluster().ring, &owner.key)

@@ -284,7 +284,7 @@ impl Oracle {
         self.is_serving_peer = false;
         match input {
             Input::Client(request) if self.ledger.judges(&request.key) => {
-                self.findings.one_value.on_use(snapshot, node, &request.key)
+                self.findings.one_value.on_use(snapshot, node, &request.key);
             }
             Input::Client(request) => {
                 let id = match &request.op {

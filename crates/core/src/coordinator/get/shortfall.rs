@@ -95,8 +95,8 @@ impl Get {
     ) -> Option<Result<Answer, ClientError>> {
         let homes = || self.reads.iter().filter(|read| read.role == Role::Home);
         let refusals = homes().filter(|read| read.reply == Some(Err(ReplicaError::Overloaded))).count();
-        // One of several homes may only be starting.
-        let may_be_replaced = refusals == 1 && self.tally.needs().n > 1;
+        // One of several homes may only be starting. So may the only one, if the backlog here is no sign of load.
+        let may_be_replaced = refusals == 1 && (self.tally.needs().n > 1 || cx.storage_is_stalled());
         if !self.tally.is_met()
             && are_too_many(refusals, self.tally.needs())
             && cx.has_backlog()

@@ -17,7 +17,7 @@ use crate::membership::MemberStatus;
 use crate::peer_requests::Requester;
 use crate::pending_storage::Waiter;
 use crate::replica::{Update, transfer_time};
-use crate::ring::RingVersion;
+use crate::ring::{PREFERENCE_LIST_MAX, RingVersion};
 use crate::storage::Ticket;
 use crate::time::Instant;
 use crate::version::{Dot, Policy, SIBLINGS_MAX, Siblings};
@@ -320,7 +320,11 @@ impl Put {
     /// Replaces `node`, which does not store the write. For each home concerned, the next fallback stores the write
     /// with a hint. If no fallback is left, this node stores the hint.
     pub fn replace_node(&mut self, cx: &mut Cx, op: OpId, node: NodeId) {
-        if self.slots.has_tried_many() && !self.callers.is_empty() {
+        // The preference list of a large cluster leaves members out.
+        let has_run_out = cx.env.cluster.members.len() > PREFERENCE_LIST_MAX
+            && self.request.needs.sloppy
+            && !self.slots.has_fallback(|node| cx.env.is_unavailable(node));
+        if (has_run_out || self.slots.has_tried_many()) && !self.callers.is_empty() {
             let list = cx.placement(&self.request.key, self.request.needs.n).list;
             self.slots.set_fallbacks(cx.me(), &cx.by_last_message(&list));
         }

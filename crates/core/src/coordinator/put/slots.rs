@@ -79,6 +79,10 @@ impl Slots {
         (chosen, hint_home)
     }
 
+    pub fn has_fallback(&self, suspected: impl Fn(NodeId) -> bool) -> bool {
+        self.fallbacks.iter().any(|&node| !suspected(node))
+    }
+
     fn take_fallback(&mut self, suspected: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let at = self.fallbacks.iter().position(|&node| !suspected(node))?;
         Some(self.fallbacks.remove(at))

@@ -185,7 +185,7 @@ impl Gossip {
         let cluster = Arc::clone(self.startup.latest_cluster(env));
         let is_member = !cluster.is_gone(env.config.node);
         let boots = env.lone_writes.boots.filter(|boots| !(boots.are_shared && is_member));
-        let has_single_homes = is_member && has_single_homes(&cluster);
+        let has_single_homes = is_member && (has_single_homes(&cluster) || has_single_homes(&env.cluster));
         (boots.is_some() || has_single_homes).then(|| RescueOrder {
             first_boot: boots.map_or(u64::MAX, |boots| boots.first),
             needs_hints: boots.is_some_and(|boots| boots.were_heard) && cluster.fence > env.cluster.fence,

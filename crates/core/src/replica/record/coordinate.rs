@@ -36,10 +36,7 @@ impl Record {
             WriteContent::Changed(mutation) => {
                 // The change must not give a new life to a value that has expired, but is still stored.
                 self.siblings = self.siblings.expired(write.expired_until());
-                let mut held = MergedValue::of(&self.siblings, mutation.op.kind());
-                if write.expiry.time().is_some() {
-                    held.spare_deletes();
-                }
+                let held = MergedValue::of(&self.siblings, mutation.op.kind()).sparing_deletes();
                 let may_continue = self.last_dot.is_some_and(|last| held.may_follow(last));
                 let empty = VersionVector::EMPTY;
                 let context = mutation.context.as_ref().map_or(&empty, |context| &context.0);

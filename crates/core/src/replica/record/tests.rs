@@ -191,7 +191,7 @@ fn a_pruned_past_can_cause_one_false_sibling() {
         let write = Write {
             request: RequestId(turn),
             context: siblings.context(),
-            value: Value::Tombstone.into(),
+            value: Value::Data("milk".into()).into(),
             written_at: WallTime(0),
             expiry: Expiry::NEVER,
         };

@@ -189,25 +189,30 @@ fn expired_values_do_not_pile_up_beside_one_that_stays() {
 }
 
 #[test]
-fn a_remove_does_not_wait_for_expired_changes() {
+fn removes_wait_for_expired_changes_only_while_there_is_room() {
     let mut steps = vec![(4, 0, 0)];
     steps.extend([(1, 1, 1); DATA_TYPE_TTL_US as usize]);
     steps.push((4, 0, 0));
     let history =
         History::of_changes(steps, |step| Op::Set(SetOp { adds: vec![name(step)], removes: vec![] }));
-    let op = Op::Set(SetOp { adds: vec![], removes: vec![name(history.now.0)] });
-    let value =
-        WriteContent::Changed(Arc::new(Mutation { op, context: Some(history.read(history.now).context()) }));
-    let write = Write {
-        request: RequestId(0),
-        context: Context::EMPTY,
-        value,
-        written_at: history.now,
-        expiry: Expiry::NEVER,
-    };
-    let (_, change) = coordinate(write, 0, Policy::KeepSiblings).apply(Some(&history.records[0])).unwrap();
-    let value = MergedValue::of_any(&change.siblings).unwrap();
-    assert_eq!((value.value_bytes(), value.deferred().len()), (0, 0));
+    for (count, waiting) in [(1, 1), (600, 0)] {
+        let op = Op::Set(SetOp { adds: vec![], removes: (history.now.0..).take(count).map(name).collect() });
+        let value = WriteContent::Changed(Arc::new(Mutation {
+            op,
+            context: Some(history.read(history.now).context()),
+        }));
+        let write = Write {
+            request: RequestId(0),
+            context: Context::EMPTY,
+            value,
+            written_at: history.now,
+            expiry: Expiry::NEVER,
+        };
+        let (_, change) =
+            coordinate(write, 0, Policy::KeepSiblings).apply(Some(&history.records[0])).unwrap();
+        let value = MergedValue::of_any(&change.siblings).unwrap();
+        assert_eq!((value.value_bytes(), value.deferred().len()), (0, waiting));
+    }
 }
 
 #[test]

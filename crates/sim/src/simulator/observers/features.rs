@@ -81,20 +81,20 @@ impl Features {
     pub fn on_fault(&mut self, now_ns: u64, fault: &Fault) {
         match *fault {
             Fault::Pause { lasts, .. } | Fault::Suspend { lasts, .. } => {
-                self.note_until(Feature::Pause, now_ns.saturating_add(lasts.ns()))
+                self.note_until(Feature::Pause, now_ns.saturating_add(lasts.ns()));
             }
             Fault::Partition { lasts, .. }
             | Fault::PartialPartition { lasts, .. }
             | Fault::OneWay { lasts, .. }
             | Fault::DropAcks { lasts, .. }
             | Fault::LateLink { lasts, .. } => {
-                self.note_until(Feature::BadLink, now_ns.saturating_add(lasts.ns()))
+                self.note_until(Feature::BadLink, now_ns.saturating_add(lasts.ns()));
             }
             Fault::ReadErrors { lasts, .. }
             | Fault::WriteErrors { lasts, .. }
             | Fault::SyncErrors { lasts, .. }
             | Fault::DiskFull { lasts, .. } => {
-                self.note_until(Feature::DiskErrors, now_ns.saturating_add(lasts.ns()))
+                self.note_until(Feature::DiskErrors, now_ns.saturating_add(lasts.ns()));
             }
             Fault::ClockJump { .. } => self.note_until(Feature::WrongClock, u64::MAX),
             Fault::CorruptRecord { .. } => self.note(Feature::Damage),

@@ -159,6 +159,8 @@ impl Operator {
         self.tasks[task].step = match (all, none) {
             _ if is_known.is_empty() => step,
             (true, _) => Step::Done,
+            // A crash has undone the commit, and the node is dead all the same.
+            (_, true) if entry.was_staged && entry.change == Change::Remove => Step::Stage,
             // The change has become impossible.
             (_, true) if step == Step::CheckConflict => Step::Done,
             (_, true) => Step::Stage,

@@ -55,10 +55,12 @@ impl Rings {
     }
 
     /// Forgets the ring versions that no node has used for a long time, except the latest one.
-    pub fn forget(&mut self, at_ns: u64) {
+    pub fn forget(&mut self, at_ns: u64, request_timeout_ns: u64) {
         let (latest, before) =
             (self.versions.iter().map(|(_, last)| *last).max().unwrap_or(0), self.versions.len());
-        self.versions.retain(|(_, last)| *last == latest || *last + RINGS_REMEMBERED_NS > at_ns);
+        self.versions.retain(|(_, last)| {
+            *last == latest || *last + RINGS_REMEMBERED_NS.max(request_timeout_ns) > at_ns
+        });
         if self.versions.len() < before {
             self.homes.fill(OnceCell::new());
         }
@@ -134,7 +136,8 @@ impl<'a> ClusterSnapshot<'a> {
     /// Returns the durable state of `key` on each disk of the cluster that can read it.
     pub fn readable_copies(&self, key: &Key) -> impl Iterator<Item = &'a Siblings> {
         let disks = self.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
-        disks.filter(|disk| !disk.is_damaged(key)).map(|disk| disk.durable(key))
+        // A copy that its node has dropped goes with the next sync.
+        disks.filter(|disk| !disk.is_damaged(key) && !disk.read(key).is_empty()).map(|disk| disk.durable(key))
     }
 
     /// Returns everything that the clients of the writes in `state` had seen, except the writes in `state` themselves.

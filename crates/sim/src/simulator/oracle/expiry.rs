@@ -126,7 +126,8 @@ impl ExpiryOracle {
         let (ttl_ns, began_ns) = (u64::from(options.ttl.unwrap_or(bucket_ttl)) * SECOND_NS, snapshot.at_ns);
         let process = &snapshot.processes[NodeIndex::from_id(node).position()];
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
-        if timeout / 4 < process.config.replica_timeout {
+        // The wait for the node's start takes from the same time.
+        if timeout / 4 < process.config.replica_timeout || !process.takes_part(began_ns) {
             let until_ns = self.hurried_until_ns.entry(node).or_default();
             *until_ns = (began_ns + timeout.as_nanos() as u64).max(*until_ns);
         }

@@ -187,7 +187,7 @@ mod tests {
     fn entries_that_vanish_without_a_fault_are_found() {
         let text = "name = 'ledger'\nabout = ''\nduration = '2s'\nsettle = '60s'\ncluster.nodes = 3
             [workload]\nledger_every = '100ms'\nregisters = { keys = 1, clients = 1, rate = 1 }";
-        let scenario: ScenarioFile = text.parse().unwrap();
+        let scenario = ScenarioFile::parse("ledger", text).unwrap();
         for is_wiped in [false, true] {
             let mut simulator = Simulator::new(&scenario, &scenario.further, 1, Observers::default());
             simulator.run();

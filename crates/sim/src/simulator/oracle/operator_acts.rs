@@ -87,7 +87,7 @@ mod tests {
     fn a_final_state_without_an_acknowledged_act_is_found() {
         let before = Cluster::new_node(&Ring::new(&[NodeId(1)], 8, 1).unwrap(), 1);
         let mut after = before.clone();
-        after.set_status(NodeId(2), MemberStatus::Member);
+        after.members.update(NodeId(2), |it| it.status = MemberStatus::Member);
         let oracle = OperatorActOracle::default();
         assert_eq!(oracle.find_lost_act(&before, &after), None);
         assert_eq!(oracle.find_lost_act(&after, &before), Some("a change of members"));

@@ -163,7 +163,6 @@ mod tests {
     fn homes_must_use_all_zones() {
         let mut cluster = Cluster::new_node(&Ring::new(&[1, 2].map(NodeId), 8, 2).unwrap(), 2);
         for (node, zone) in [(1, 1), (2, 1), (3, 2)] {
-            cluster.set_status(NodeId(node), cartwheel_core::membership::MemberStatus::Member);
             cluster.members.update(NodeId(node), |it| it.share.value = crate::scenario::share(1, zone));
         }
         let find = |homes: [u64; 4]| find_crowded_zone(&cluster, &homes.map(NodeId).repeat(4));

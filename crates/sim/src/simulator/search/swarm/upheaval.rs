@@ -49,9 +49,23 @@ pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
             last_write_wins,
         },
     });
+    faults.push(match stream.below(3) {
+        0 => Fault::Restart { at, lasts, node: 5 },
+        1 => Fault::WriteErrors { at, lasts, node: 5, one_in: 2 },
+        _ => Fault::SetBucketProps {
+            at,
+            node: 5,
+            bucket,
+            n_val: None,
+            node_confirms: Some(1),
+            allow_mult,
+            last_write_wins,
+        },
+    });
     faults.sort_by_key(Fault::at);
     (scenario.fault, scenario.duration) = (faults, Span::from_ms(9_000));
     scenario.further.cluster.reuses_names = Some(true);
+    scenario.further.cluster.careful_operators = Some(stream.below(2) == 0);
     keep_harmless_faults(scenario);
     scenario.nemesis.get_or_insert_default().every = Span::from_ms(2_500);
 }
