@@ -111,7 +111,7 @@ pub async fn keys(client: &Client, args: KeysArgs, json: bool) -> Result<ExitCod
     let bucket = args.target.find(client).await?;
     let mut request = bucket.request();
     if let Some(prefix) = &args.prefix {
-        let prefixes = args.target.names.meanings(prefix).into_iter();
+        let prefixes = args.target.names.prefixes(prefix).into_iter();
         let requests = prefixes.map(|prefix| PageRequest { prefix: Some(prefix), ..bucket.request() });
         request = find(requests.collect(), async |request| listed(client, "keys", request).await).await;
     }

@@ -63,6 +63,12 @@ impl NameArgs {
         self.choose(vec![name.clone(), unescaped(name)])
     }
 
+    /// A prefix can have doubled backslashes because of an odd byte that comes after it.
+    pub fn prefixes(&self, prefix: &UserBytes) -> Vec<UserBytes> {
+        let printed = str::from_utf8(&prefix.0).ok().and_then(unescape).map(UserBytes);
+        self.choose([prefix.clone()].into_iter().chain(printed).collect())
+    }
+
     fn choose<T: PartialEq>(&self, mut meanings: Vec<T>) -> Vec<T> {
         match self.reading {
             None => meanings.dedup(),

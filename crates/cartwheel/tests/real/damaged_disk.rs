@@ -177,7 +177,8 @@ fn writes_are_read_back_from_a_directory_that_was_put_aside() {
     cluster.nodes[0].terminate();
     let unknown = read_back(&["--bucket", "other"]);
     assert!(unknown.contains("has got 0 keys") && unknown.contains("has no bucket other"), "{unknown}");
-    assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("lacks 20 keys"));
+    assert!(read_back(&["--dry-run", "--bucket", r"c\x61rts"]).contains("has no bucket"));
+    assert!(read_back(&["--dry-run", "--bucket", "carts"]).contains("lacks 20 keys"));
     let listed = read_back(&["--dry-run"]);
     assert!(listed.contains("missing carts/cart-7\n") && listed.contains("lacks 20 keys"), "{listed}");
     assert!(read_back(&[]).contains("has got 20 keys"));

@@ -215,12 +215,12 @@ fn a_printed_name_is_accepted_unless_the_literal_one_exists() {
     let node = &cluster.nodes[0];
     let run = |line: &str, status| run(node, &Vec::from_iter(line.split(' ')), status);
     create_type(&cluster, "app", &json!({}));
-    assert_eq!(run(r"put app/b\xff k\\n\0 one --names printed", 0).1, "");
+    assert_eq!(run(r"put app/b\xff k\\n\x00 one --names printed", 0).1, "");
     assert_eq!(run("bucket list -t app", 0).0.trim(), r"b\xff");
     assert_eq!(run(r"keys app/b\xff --prefix k\\n", 0).0.trim(), r"k\\n\x00");
     assert!(run(r"put app/b\xff k\\n\x00 two", 0).1.contains("read as printed"));
     assert_eq!(run(r"get -t app b\xff k\\n\x00", 0).0, "two");
-    assert!(run(r"object app/b\xff k\\n\0", 0).0.contains("two"));
+    assert!(run(r"object app/b\xff k\\n\x00", 0).0.contains("two"));
     run(r"delete app/b\xff k\\n\x00", 0);
 
     for names in ["app/b k", r"b k\n"] {

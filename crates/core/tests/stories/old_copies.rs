@@ -144,15 +144,15 @@ fn a_bucket_that_had_one_home_keeps_only_its_own_keys_of_an_old_copy() {
     cluster.advance(LONG);
     cluster.put(1, "milk", Context::EMPTY);
     cluster.put_key(1, single.clone(), Value::Data("tea".into()));
-    assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [2, 1, 1]);
-    let copy = cluster.copy_disk(1);
-    cluster.lose_disk(1);
-    cluster.administer(2, AdminOp::ResetProps { bucket: Bucket::of(&single) });
+    assert_eq!([1, 2, 3].map(|node| cluster.records(node)), [1, 2, 1]);
+    let copy = cluster.copy_disk(2);
+    cluster.lose_disk(2);
+    cluster.administer(1, AdminOp::ResetProps { bucket: Bucket::of(&single) });
     cluster.advance(LONG);
     delete_and_reap(&mut cluster);
     cluster.restart_all(vec![copy]);
     cluster.advance(LONG);
-    assert_eq!(nodes_that_started_over(&cluster), ["n1"]);
+    assert_eq!(nodes_that_started_over(&cluster), ["n2"]);
     let reads = [cluster.get_key(2, single), cluster.get(2, Quorum::All)];
     assert_eq!(reads.map(|read| cluster.values(read)), [vec!["tea"], vec![]]);
 }

@@ -129,7 +129,10 @@ fn the_elements_of_a_deleted_gset_do_not_return_after_changes_by_many_actors() {
     cluster.cut.clear();
     cluster.advance(LONG);
     let read = cluster.get_key(3, key);
-    assert_eq!(cluster.values(read), ["GSet({b\"bread\"})"]);
+    assert_eq!(cluster.values(read), ["deleted", "GSet({b\"bread\"})"]);
+    let shown =
+        cluster.reply(read).unwrap().clone().unwrap().shown_to_client(cartwheel_core::id::RequestId(0));
+    assert_eq!(shown.siblings.versions().len(), 1, "the client does not get the tombstone");
 }
 
 #[test]
