@@ -1,7 +1,7 @@
 //! The same seed must give the same digest, on every machine and with any number of threads.
 
 use cartwheel_sim::fuzz::{FailurePolicy, fuzz};
-use cartwheel_sim::{Scenario, run, run_and_spell_out, swarm};
+use cartwheel_sim::{ScenarioFile, run, run_and_spell_out, swarm};
 
 /// The expected digests of swarm seeds. Every change of the core's behaviour changes them, whether it was intended or
 /// not. `just digests` accepts an intended change. A platform or a build profile with other digests is a bug.
@@ -51,9 +51,9 @@ fn explicit_scenarios_repeat_runs_of_all_workloads() {
     let directory = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sim-scenarios/workloads");
     for entry in std::fs::read_dir(directory).unwrap() {
         let file = entry.unwrap().path();
-        let scenario = Scenario::load(&file).unwrap_or_else(|error| panic!("{error}"));
-        let (report, explicit) = run_and_spell_out(&scenario, 5);
-        let again = run(&explicit.to_file().parse().unwrap(), 5);
+        let scenario = ScenarioFile::load(&file).unwrap_or_else(|error| panic!("{error}"));
+        let (report, explicit) = scenario.run_and_spell_out(5);
+        let again = ScenarioFile::parse("explicit", &explicit.to_file()).unwrap().run(5);
         assert_eq!(again.trace_digest, report.trace_digest, "{}", file.display());
     }
 }
