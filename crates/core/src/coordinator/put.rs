@@ -100,8 +100,14 @@ impl Puts {
         let earlier_dot = match status {
             Some(RequestStatus::Running(op)) => {
                 if let Some(running) = self.running.get_mut(&op) {
+                    // A put that has failed for all of its callers no longer asks for votes.
+                    let has_given_up = running.callers.is_empty();
                     running.add_caller(cx, op, waiting);
-                    self.follow_changes(cx, op);
+                    if has_given_up {
+                        self.begin_anew(cx, op, &[]);
+                    } else {
+                        self.follow_changes(cx, op);
+                    }
                 }
                 return;
             }

@@ -79,6 +79,21 @@ fn a_repetition_of_a_running_put_waits_for_its_own_quorum() {
 }
 
 #[test]
+fn a_repetition_asks_again_while_the_failed_put_still_stores_its_hints() {
+    let mut cluster = TestCluster::new(3);
+    cluster.cut.extend([2, 3]);
+    cluster.unsynced = [(1, vec![])].into();
+    let timeout = std::time::Duration::from_millis(5);
+    cluster.timeout = Some(timeout);
+    let first = put_milk(&mut cluster, 1, WriteOptions::default());
+    cluster.advance(2 * timeout);
+    assert!(matches!(cluster.reply(first), Some(Err(ClientError::Timeout { .. }))));
+    cluster.cut.clear();
+    let again = put_milk(&mut cluster, 1, WriteOptions::default());
+    assert_eq!(cluster.values(again), ["milk"]);
+}
+
+#[test]
 fn a_repetition_does_not_wait_for_a_stronger_quorum() {
     for stricter in [with_w(Quorum::All), WriteOptions { sloppy: false, ..WriteOptions::default() }] {
         let mut cluster = TestCluster::new(5);

@@ -137,10 +137,12 @@ impl LedgerOracle {
     ) {
         for (key, Account { claims, pending, .. }) in self.0.iter_mut().filter(|(key, _)| is_hit(key)) {
             let left = entries::of(&merged(snapshot.readable_copies(key)));
-            if claims.present & !left != 0 && findings.one_value.period(key).is_none() {
+            // A fault does not excuse an entry that a merge removes.
+            let copied = snapshot.readable_copies(key).fold(left, |all, held| all | entries::of(held));
+            if claims.present & !copied != 0 && findings.one_value.period(key).is_none() {
                 findings.exempt(Exemption::LastCopyDestroyed);
             }
-            *claims = Claims { present: claims.present & left, latest: 0, absent: claims.absent & !left };
+            *claims = Claims { present: claims.present & copied, latest: 0, absent: claims.absent & !left };
             *pending = Claims::default();
         }
     }
