@@ -7,6 +7,8 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Sequence
+from contextvars import ContextVar
+from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
 import urllib3
@@ -50,6 +52,35 @@ class World(Protocol):
     def random_bits(self, count: int) -> int: ...
 
     def close(self) -> None: ...
+
+
+class AsyncWorld(Protocol):
+    """Works like `World`. A task can be cancelled in `send` and in `sleep`."""
+
+    async def send(self, node: int, request: Request, timeout: float) -> Response: ...
+
+    def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None: ...
+
+    def now(self) -> float: ...
+
+    async def sleep(self, seconds: float) -> None: ...
+
+    def random_bits(self, count: int) -> int: ...
+
+
+@dataclass(eq=False)
+class Simulated:
+    """The cluster, as one client of a scenario reaches it in one run."""
+
+    run: object
+    """All clients of a run have the same object here. A handle forgets its context when it sees another."""
+    nodes: int
+    world: World
+    async_world: AsyncWorld
+
+
+SIMULATED: ContextVar[Simulated | None] = ContextVar("cartwheel simulated", default=None)
+"""While this is set, each call of any client goes there, and not to the client's own nodes."""
 
 
 class RealWorld:
