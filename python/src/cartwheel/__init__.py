@@ -1,12 +1,12 @@
 """A client for the key-value store Cartwheel, and a simulator that finds lost writes in your own code.
 
-`Client` talks to real nodes. `App`, `visit` and `fuzz` run the same code against a simulated cluster with faults.
-`run` and `sweep` run the simulator's own scenarios. `docs/use/python.md` is the manual.
+`Client` and `AsyncClient` talk to real nodes. `App`, `visit` and `fuzz` run the same code against a simulated cluster
+with faults. `run` and `sweep` run the simulator's own scenarios. `docs/use/python.md` is the manual.
 """
 
 from ._app import App, Visit, visit
-from ._client import Client
-from ._data_types import Counter, Hll, Map, Set
+from ._client import AsyncClient, Client
+from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
 from ._errors import (
     Broken,
     ConditionFailed,
@@ -19,6 +19,7 @@ from ._errors import (
     Refused,
     Siblings,
     TimedOut,
+    UnexpectedResponse,
     Unreachable,
 )
 from ._fuzz import Failure, Summary, fuzz
@@ -27,6 +28,11 @@ from ._objects import Content, Object
 
 __all__ = [
     "App",
+    "AsyncClient",
+    "AsyncCounter",
+    "AsyncHll",
+    "AsyncMap",
+    "AsyncSet",
     "Broken",
     "Client",
     "ConditionFailed",
@@ -49,6 +55,7 @@ __all__ = [
     "Siblings",
     "Summary",
     "TimedOut",
+    "UnexpectedResponse",
     "Unreachable",
     "Visit",
     "fuzz",

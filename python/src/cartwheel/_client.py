@@ -1,53 +1,29 @@
-"""Implements the client. It uses Riak's HTTP API."""
+"""Defines the two clients. They use Riak's HTTP API, and differ only in how they wait."""
 
-import json
-import os
-import ssl
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
-from typing import Any, Self, TypeVar
-from urllib.parse import unquote_plus
+from collections.abc import AsyncIterator, Iterable, Iterator
+from typing import ClassVar, Self
 
-from ._calls import Caller
-from ._data_types import Counter, Hll, Map, Set
-from ._errors import Denied, Error, QuorumUnmet
-from ._objects import Content, Object, Term, header_value, headers_of, object_of
-from ._requests import (
-    READ_OPTIONS,
-    WRITE_OPTIONS,
-    Name,
-    bucket_path,
-    buckets_path,
-    new_request_id,
-    query_of,
-    segment,
-    write,
-    write_object,
-)
-from ._world import PING, RealWorld, Request, World
-
-T = TypeVar("T")
-File = str | os.PathLike[str]
+from . import _operations as operations
+from ._blocking import blocking, finish
+from ._calls import Caller, Retries, Style
+from ._data_types import AsyncCounter, AsyncHll, AsyncMap, AsyncSet, Counter, Hll, Map, Set
+from ._objects import Term
+from ._pool import File, Security
+from ._requests import Name, index_path, new_request_id
+from ._world import AsyncWorld, RealWorld, World
 
 PAGE_SIZE = 1000
 
 
-class Client:
-    """Distributes requests over the nodes of one cluster, and uses the others if one fails. Threads can share it.
-
-    A node is `HOST:PORT` or a URL, with its port for HTTP. `timeout` limits a request with all its `attempts`, and
-    `attempt_timeout` each of them, in seconds. `backoff` is the first pause between two attempts. `ca_file` turns TLS
-    on. A user logs in with a `password`, or with `cert_file` and `key_file`.
-
-    Methods take Riak's options by name, such as `r=2`, `w="all"` or `sloppy_quorum=False`. They raise `Error`.
-    """
+class _BaseClient:
+    _style: ClassVar[Style]
 
     def __init__(
         self,
         nodes: str | Iterable[str] = "127.0.0.1:8098",
         *,
         timeout: float = 30.0,
-        attempt_timeout: float = 10.0,
+        attempt_timeout: float | None = None,
         attempts: int = 4,
         backoff: float = 0.05,
         ca_file: File | None = None,
@@ -55,162 +31,63 @@ class Client:
         key_file: File | None = None,
         user: str | None = None,
         password: str = "",
-        _world: World | None = None,
+        _world: World | AsyncWorld | None = None,
     ) -> None:
         names = [nodes] if isinstance(nodes, str) else list(nodes)
+        retries = Retries(timeout, attempt_timeout, attempts, backoff)
+        self._real: RealWorld | None = None
         if _world is None:
-            tls = ssl.create_default_context(cafile=ca_file) if ca_file or cert_file else None
-            if tls and cert_file:
-                tls.load_cert_chain(cert_file, key_file)
-            _world = RealWorld(names, tls, None if user is None else (user, password))
-        self._caller = Caller(_world, len(names), timeout, attempt_timeout, attempts, backoff)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        self.close()
-
-    def close(self) -> None:
-        self._caller.world.close()
-
-    def ping(self) -> None:
-        """Succeeds as soon as any node responds."""
-        self._caller.call(PING, "read")
+            self._real = RealWorld(names, Security(ca_file, cert_file, key_file, user, password))
+            _world = self._world_over(self._real)
+        self._caller = Caller(_world, len(names), retries, self._style if self._real else None)
 
     def new_request_id(self) -> str:
         """Returns a name for a write that the program may repeat itself."""
-        return new_request_id(self._caller)
+        return new_request_id(self._caller.begin())
 
-    def get(self, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Any) -> Object:
-        """Returns all values of a key, and their context. A key that does not exist has no values."""
-        path = f"{bucket_path(bucket_type, bucket)}/keys/{segment(key)}{query_of(options, READ_OPTIONS)}"
-        return object_of(self._caller.call(Request("GET", path, {"Accept": "multipart/mixed, */*;q=0.5"}), "read"))
+    def _world_over(self, real: RealWorld) -> World | AsyncWorld:
+        return real
 
-    def put(
-        self,
-        bucket: Name,
-        key: Name | None,
-        value: Any,
-        context: str | None = None,
-        *,
-        bucket_type: Name | None = None,
-        content_type: str | None = None,
-        meta: Mapping[str, str] | None = None,
-        indexes: Mapping[str, Term | Sequence[Term]] | None = None,
-        if_none_match: bool = False,
-        if_not_modified: bool = False,
-        request_id: str | None = None,
-        **options: Any,
-    ) -> Name:
-        """Stores bytes, a string, a `Content`, or anything else as JSON. It returns the key, or a new one for `None`.
+    def _close(self) -> None:
+        if self._real and not self._caller.simulated():
+            self._real.close()
 
-        The write replaces the values of the read whose `context` it has. All other values stay, as siblings.
-        With `ttl`, the value expires after that many whole seconds, or never if it is 0.
-        """
-        content = Content.of(value)
-        if content_type or meta or indexes:
-            content = replace(
-                content,
-                content_type=content_type or content.content_type,
-                meta=meta or content.meta,
-                indexes=indexes or content.indexes,
-            )
-        headers = headers_of(content)
-        if context:
-            headers["X-Riak-Vclock"] = header_value(context)
-        if if_not_modified and context:
-            headers["X-Riak-If-Not-Modified"] = headers["X-Riak-Vclock"]
-        elif if_not_modified or if_none_match:
-            headers["If-None-Match"] = "*"
-        method, end = ("POST", "") if key is None else ("PUT", f"/{segment(key)}")
-        path = f"{bucket_path(bucket_type, bucket)}/keys{end}{query_of(options, WRITE_OPTIONS)}"
-        response = write_object(self._caller, Request(method, path, headers, content.value), request_id)
-        return unquote_plus(response.headers["location"].rpartition("/")[2]) if key is None else key
 
-    def delete(
-        self,
-        bucket: Name,
-        key: Name,
-        context: str | None = None,
-        *,
-        bucket_type: Name | None = None,
-        request_id: str | None = None,
-        **options: Any,
-    ) -> None:
-        """Deletes the values of the read whose `context` it has. Without one, it reads first."""
-        path = f"{bucket_path(bucket_type, bucket)}/keys/{segment(key)}{query_of(options, WRITE_OPTIONS)}"
-        if context is None:
-            try:
-                found = self._read_for_delete(bucket, key, bucket_type)
-            except Denied:
-                # Then the node reads. A second attempt would read again, and could delete a later write.
-                write(self._caller, Request("DELETE", path, {}), request_id, "write once")
-                return
-            context = found.context if found.contents else ""
-        if context:
-            write_object(self._caller, Request("DELETE", path, {"X-Riak-Vclock": header_value(context)}), request_id)
+class Client(_BaseClient):
+    """Distributes requests over the nodes of one cluster, and uses the others if one fails.
 
-    def _read_for_delete(self, bucket: Name, key: Name, bucket_type: Name | None) -> Object:
-        """A delete is a write, so one copy is enough while R nodes cannot be reached."""
-        try:
-            return self.get(bucket, key, bucket_type=bucket_type, fill="never")
-        except QuorumUnmet:
-            return self.get(bucket, key, bucket_type=bucket_type, fill="never", r=1, notfound_ok=False)
+    Threads and forked processes can share it. A node is `HOST:PORT` or a URL, with its port for HTTP. `timeout` limits
+    a whole call, in seconds. A request has `attempts`, with pauses that begin at `backoff`. An attempt ends if no byte
+    has moved for `attempt_timeout`: by default 10 s, while another node is left to try. `ca_file` turns TLS on. A user
+    logs in with a `password`, or with `cert_file` and `key_file`.
 
-    def update(
-        self,
-        bucket: Name,
-        key: Name,
-        merge: Callable[[list[bytes]], T],
-        *,
-        bucket_type: Name | None = None,
-        ttl: int | None = None,
-    ) -> T:
-        """Passes all values of a key to `merge`, replaces them by its result, and returns that.
+    Methods take Riak's options by name, such as `r=2` or `w="all"`, and a `timeout` of their own. They raise `Error`.
+    """
 
-        Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
-        done, the update does not start again, because `merge` would then be applied to its own result. The new
-        value has metadata and index entries only if `merge` returns them, in a `Content`.
-        """
-        found = self.get(bucket, key, bucket_type=bucket_type, fill="with_siblings")
-        value = merge(found.values)
-        self.put(bucket, key, value, found.context, bucket_type=bucket_type, ttl=ttl)
-        return value
+    _style = "blocking"
 
-    def update_json(
-        self,
-        bucket: Name,
-        key: Name,
-        merge: Callable[[list[Any]], T],
-        *,
-        bucket_type: Name | None = None,
-        ttl: int | None = None,
-    ) -> T:
-        """Works like `update`, for values in JSON."""
-        found = self.get(bucket, key, bucket_type=bucket_type, fill="with_siblings")
-        value = merge(found.json_values)
-        self.put(bucket, key, Content.json(value), found.context, bucket_type=bucket_type, ttl=ttl)
-        return value
+    ping = blocking(operations.ping)
+    get = blocking(operations.get)
+    put = blocking(operations.put)
+    delete = blocking(operations.delete)
+    update = blocking(operations.update)
+    update_json = blocking(operations.update_json)
+    keys = blocking(operations.keys)
+    buckets = blocking(operations.buckets)
+    props = blocking(operations.props)
+    set_props = blocking(operations.set_props)
 
     def counter(self, bucket: Name, key: Name, *, bucket_type: Name) -> Counter:
-        return Counter(self._caller, _data_type_path(bucket_type, bucket, key))
+        return Counter(self._caller, bucket_type, bucket, key)
 
     def set(self, bucket: Name, key: Name, *, bucket_type: Name) -> Set:
-        return Set(self._caller, _data_type_path(bucket_type, bucket, key))
+        return Set(self._caller, bucket_type, bucket, key)
 
     def map(self, bucket: Name, key: Name, *, bucket_type: Name) -> Map:
-        return Map(self._caller, _data_type_path(bucket_type, bucket, key))
+        return Map(self._caller, bucket_type, bucket, key)
 
     def hll(self, bucket: Name, key: Name, *, bucket_type: Name) -> Hll:
-        return Hll(self._caller, _data_type_path(bucket_type, bucket, key))
-
-    def keys(self, bucket: Name, *, bucket_type: Name | None = None) -> list[str]:
-        """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages."""
-        return list(self._read_json(f"{bucket_path(bucket_type, bucket)}/keys?keys=true")["keys"])
-
-    def buckets(self, *, bucket_type: Name | None = None) -> list[str]:
-        return list(self._read_json(f"{buckets_path(bucket_type)}?buckets=true")["buckets"])
+        return Hll(self._caller, bucket_type, bucket, key)
 
     def query(
         self,
@@ -221,32 +98,101 @@ class Client:
         *,
         bucket_type: Name | None = None,
         term_regex: str | None = None,
+        timeout: float | None = None,
     ) -> Iterator[str]:
         """Yields the keys that have `term` in an index, or a term from there up to and including `to`."""
-        terms = "".join(f"/{segment(str(it))}" for it in (term, to) if it is not None)
-        path = f"{bucket_path(bucket_type, bucket)}/index/{segment(index)}{terms}"
-        options = {"max_results": PAGE_SIZE, "term_regex": term_regex}
-        while True:
-            page = self._read_json(path + query_of(options))
-            yield from page["keys"]
-            if "continuation" not in page:
-                return
-            options["continuation"] = page["continuation"]
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
+        while pages.has_more:
+            yield from finish(pages.next())
 
-    def props(self, bucket: Name, *, bucket_type: Name | None = None) -> dict[str, Any]:
-        return dict(self._read_json(f"{bucket_path(bucket_type, bucket)}/props")["props"])
+    def close(self) -> None:
+        """Closes the connections. A later call opens new ones."""
+        self._close()
 
-    def set_props(self, bucket: Name, props: Mapping[str, Any], *, bucket_type: Name | None = None) -> None:
-        content = Content.json({"props": dict(props)})
-        request = Request("PUT", f"{bucket_path(bucket_type, bucket)}/props", headers_of(content), content.value)
-        self._caller.call(request, "write")
+    def __enter__(self) -> Self:
+        return self
 
-    def _read_json(self, path: str) -> Any:
-        found = json.loads(self._caller.call(Request("GET", path, {}), "read").body)
-        if "error" in found:
-            raise Error(f"the listing has failed: {found['error']}")
-        return found
+    def __exit__(self, *_: object) -> None:
+        self.close()
 
 
-def _data_type_path(bucket_type: Name, bucket: Name, key: Name) -> str:
-    return f"{bucket_path(bucket_type, bucket)}/datatypes/{segment(key)}"
+class AsyncClient(_BaseClient):
+    """Works like `Client`, for asyncio. It belongs to no event loop, so a module can create it at import.
+
+    A write whose task is cancelled may have been done.
+    """
+
+    _style = "async"
+
+    ping = operations.ping
+    get = operations.get
+    put = operations.put
+    delete = operations.delete
+    update = operations.update
+    update_json = operations.update_json
+    keys = operations.keys
+    buckets = operations.buckets
+    props = operations.props
+    set_props = operations.set_props
+
+    def counter(self, bucket: Name, key: Name, *, bucket_type: Name) -> AsyncCounter:
+        return AsyncCounter(self._caller, bucket_type, bucket, key)
+
+    def set(self, bucket: Name, key: Name, *, bucket_type: Name) -> AsyncSet:
+        return AsyncSet(self._caller, bucket_type, bucket, key)
+
+    def map(self, bucket: Name, key: Name, *, bucket_type: Name) -> AsyncMap:
+        return AsyncMap(self._caller, bucket_type, bucket, key)
+
+    def hll(self, bucket: Name, key: Name, *, bucket_type: Name) -> AsyncHll:
+        return AsyncHll(self._caller, bucket_type, bucket, key)
+
+    async def query(
+        self,
+        bucket: Name,
+        index: str,
+        term: Term,
+        to: Term | None = None,
+        *,
+        bucket_type: Name | None = None,
+        term_regex: str | None = None,
+        timeout: float | None = None,
+    ) -> AsyncIterator[str]:
+        """Yields the keys that have `term` in an index, or a term from there up to and including `to`."""
+        pages = _Pages(self, index_path(bucket_type, bucket, index, term, to), term_regex, timeout)
+        while pages.has_more:
+            for key in await pages.next():
+                yield key
+
+    async def close(self) -> None:
+        """Closes the connections. A later call opens new ones."""
+        self._close()
+
+    aclose = close
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+    def _world_over(self, real: RealWorld) -> AsyncWorld:
+        # A program without this client should not pay for the import of asyncio.
+        from ._async_world import RealAsyncWorld
+
+        return RealAsyncWorld(real)
+
+
+class _Pages:
+    """Each page of a query has the whole timeout, because the program decides when it is read."""
+
+    def __init__(self, client: _BaseClient, path: str, term_regex: str | None, timeout: float | None) -> None:
+        self._client, self._path = client, path
+        self._options = {"max_results": PAGE_SIZE, "term_regex": term_regex, "timeout": timeout}
+        self.has_more = True
+
+    async def next(self) -> list[str]:
+        page = await operations.listing(self._client, self._path, "keys", self._options)
+        self._options["continuation"] = page.get("continuation")
+        self.has_more = bool(self._options["continuation"])
+        return list(page["keys"])

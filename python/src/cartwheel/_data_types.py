@@ -4,93 +4,145 @@ import json
 from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
-from ._calls import Caller
-from ._errors import Refused
+from ._blocking import blocking
+from ._calls import Call, Caller
+from ._contexts import Memory, effects
+from ._errors import Denied, Refused
+from ._messages import Request, Response
 from ._objects import homes_of
-from ._requests import READ_OPTIONS, WRITE_OPTIONS, Options, query_of, write
-from ._world import Request
+from ._requests import READ_OPTIONS, WRITE_OPTIONS, Name, Options, bucket_path, name_write, query_of, segment
+from ._responses import expect, written
+
+_VALUES = {"counter": int, "hll": int, "set": list, "gset": list, "map": dict}
 
 
 class _DataType:
     _kinds: ClassVar[tuple[str, ...]]
 
-    def __init__(self, caller: Caller, path: str) -> None:
-        self._caller, self._path = caller, path
-        self._context: str | None = None
-        self.homes: int | None = None
-        """So many homes of the key have answered the last fetch, as in `Object`."""
+    def __init__(self, caller: Caller, bucket_type: Name, bucket: Name, key: Name) -> None:
+        self._caller = caller
+        bucket_type = "default" if bucket_type is None else bucket_type
+        self._is_old_counter = bucket_type in ("default", b"default") and "counter" in self._kinds
+        """The counters of Riak 1.4 have a path of their own, and their bodies are plain numbers."""
+        if self._is_old_counter:
+            self._path = f"{bucket_path(None, bucket)}/counters/{segment(key)}"
+        else:
+            self._path = f"{bucket_path(bucket_type, bucket)}/datatypes/{segment(key)}"
+        self._own_memory = self._memory_of_run = Memory()
 
-    def _fetch(self, options: Options, empty: Any) -> Any:
-        response = self._caller.call(Request("GET", self._path + query_of(options, READ_OPTIONS), {}), "read")
-        found = json.loads(response.body) if response.body.startswith(b"{") else {}
-        if found.get("type", self._kinds[0]) not in self._kinds:
-            raise Refused(f"the bucket type holds the data type {found['type']}, not {self._kinds[0]}")
-        self._context = found.get("context")
-        self.homes = homes_of(response)
+    @property
+    def homes(self) -> int | None:
+        """So many homes of the key have answered the last fetch, as in `Object`."""
+        return self._memory().homes
+
+    def _memory(self) -> Memory:
+        """A context is valid only in its own cluster, and each simulated run has another."""
+        simulated = self._caller.simulated()
+        if simulated is None:
+            return self._own_memory
+        if self._memory_of_run.run is not simulated.run:
+            self._memory_of_run = Memory(simulated.run)
+        return self._memory_of_run
+
+    async def _fetch(self, options: Options, empty: Any) -> Any:
+        memory = self._memory()
+        changes = memory.changes
+        found, memory.homes = await self._read(self._caller.begin(options.get("timeout")), options)
+        memory.fetched = (changes, found.get("context"))
         return found.get("value", empty)
 
-    def _change(self, change: dict[str, Any], request_id: str | None, options: Options) -> None:
-        path, body = self._path + query_of(options, WRITE_OPTIONS), json.dumps(change).encode()
-        write(self._caller, Request("POST", path, {"Content-Type": "application/json"}, body), request_id)
+    async def _read(self, call: Call, options: Options) -> tuple[dict[str, Any], int | None]:
+        return await call.send(Request("GET", self._path + query_of(options, READ_OPTIONS), {}), "read", self._parse)
 
-    def _seen(self) -> dict[str, Any]:
-        """A removal takes away only what the last fetch has shown."""
-        if self._context is None:
-            self._fetch({"fill": "never"}, None)
-        return {} if self._context is None else {"context": self._context}
+    def _parse(self, response: Response) -> tuple[dict[str, Any], int | None]:
+        found = json.loads(response.body) if response.body.startswith(b"{") else {}
+        if self._is_old_counter and response.status == 200:
+            found = {"value": int(response.body)}
+        elif response.status != 404:
+            expect(response.status == 200 and isinstance(found["value"], _VALUES[found["type"]]))
+        if found.get("type", self._kinds[0]) not in self._kinds:
+            raise Refused(f"the bucket type holds the data type {found['type']}, not {self._kinds[0]}")
+        return found, homes_of(response)
+
+    async def _change(self, change: Any, request_id: str | None, options: Options) -> None:
+        call, memory = self._caller.begin(options.get("timeout")), self._memory()
+        headers = {"Content-Type": "text/plain" if self._is_old_counter else "application/json"}
+        request = Request("POST", self._path + query_of(options, WRITE_OPTIONS), headers)
+        request_id = name_write(call, request, request_id)
+        places = list(effects(self._kinds[0], change))
+        context = memory.fetched[1] if self._kinds[0] == "map" else None
+        if removed := [place for verb, place in places if verb == "remove"]:
+            last_id, context = memory.last_removal
+            if last_id != request_id:
+                context = memory.context_for(removed) or await self._present_context(call)
+                memory.last_removal = (request_id, context)
+        body = json.dumps({**change, "context": context} if context else change).encode()
+        try:
+            await call.send(Request(*request[:3], body), "write", written)
+        finally:
+            memory.record([place for verb, place in places if verb == "add"])
+
+    async def _present_context(self, call: Call) -> str | None:
+        try:
+            found, _ = await self._read(call, {"fill": "never"})
+        except Denied:
+            # The user may only write. Without a context, the node removes what it finds.
+            return None
+        return found.get("context")
 
 
-class Counter(_DataType):
+class AsyncCounter(_DataType):
     """All increments count, each of them once."""
 
     _kinds = ("counter",)
 
-    def fetch(self, **options: Any) -> int:
-        return int(self._fetch(options, 0))
+    async def fetch(self, /, **options: Any) -> int:
+        return int(await self._fetch(options, 0))
 
-    def increment(self, by: int = 1, *, request_id: str | None = None, **options: Any) -> None:
-        self._change({"increment": by}, request_id, options)
+    async def increment(self, /, by: int = 1, *, request_id: str | None = None, **options: Any) -> None:
+        await self._change(by if self._is_old_counter else {"increment": by}, request_id, options)
 
 
-class Set(_DataType):
+class AsyncSet(_DataType):
     """An add wins over a concurrent remove. The handle also serves gsets, from which nothing can be removed."""
 
     _kinds = ("set", "gset")
 
-    def fetch(self, **options: Any) -> list[str]:
+    async def fetch(self, /, **options: Any) -> list[str]:
         """Returns the elements in sorted order."""
-        return sorted(self._fetch(options, []))
+        return sorted(await self._fetch(options, []))
 
-    def add(self, *elements: str, request_id: str | None = None, **options: Any) -> None:
-        self._change({"add_all": elements}, request_id, options)
+    async def add(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+        await self._change({"add_all": elements}, request_id, options)
 
-    def remove(self, *elements: str, request_id: str | None = None, **options: Any) -> None:
-        """Removes the elements as the last `fetch` of this handle has shown them. Without one, it fetches first."""
-        self._change({"remove_all": elements, **self._seen()}, request_id, options)
+    async def remove(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+        """Removes the elements as this handle has last fetched or added them. Without a `fetch`, it reads first."""
+        await self._change({"remove_all": elements}, request_id, options)
 
 
-class Hll(_DataType):
+class AsyncHll(_DataType):
     """A HyperLogLog estimates the number of distinct elements."""
 
     _kinds = ("hll",)
 
-    def fetch(self, **options: Any) -> int:
-        return int(self._fetch(options, 0))
+    async def fetch(self, /, **options: Any) -> int:
+        return int(await self._fetch(options, 0))
 
-    def add(self, *elements: str, request_id: str | None = None, **options: Any) -> None:
-        self._change({"add_all": elements}, request_id, options)
+    async def add(self, /, *elements: str, request_id: str | None = None, **options: Any) -> None:
+        await self._change({"add_all": elements}, request_id, options)
 
 
-class Map(_DataType):
+class AsyncMap(_DataType):
     """The name of each field ends with its type: `_counter`, `_set`, `_register`, `_flag` or `_map`."""
 
     _kinds = ("map",)
 
-    def fetch(self, **options: Any) -> dict[str, Any]:
-        return dict(self._fetch(options, {}))
+    async def fetch(self, /, **options: Any) -> dict[str, Any]:
+        return dict(await self._fetch(options, {}))
 
-    def update(
+    async def update(
         self,
+        /,
         changes: Mapping[str, Any] | None = None,
         *,
         remove: Iterable[str] = (),
@@ -99,8 +151,36 @@ class Map(_DataType):
     ) -> None:
         """Changes fields as Riak's JSON does: `{"name_register": "Jan", "logins_counter": 1, "cart_set": {"add": "tea"}}`.
 
-        After a `fetch`, removals and assignments replace what that has shown.
+        After a `fetch`, removals and assignments replace what that has shown, and what this handle has added since.
         """
         removed = [remove] if isinstance(remove, str) else list(remove)
-        seen = self._seen() if removed or self._context else {}
-        self._change({"update": dict(changes or {}), "remove": removed, **seen}, request_id, options)
+        await self._change({"update": dict(changes or {}), "remove": removed}, request_id, options)
+
+
+class Counter(_DataType):
+    __doc__ = AsyncCounter.__doc__
+    _kinds = AsyncCounter._kinds
+    fetch = blocking(AsyncCounter.fetch)
+    increment = blocking(AsyncCounter.increment)
+
+
+class Set(_DataType):
+    __doc__ = AsyncSet.__doc__
+    _kinds = AsyncSet._kinds
+    fetch = blocking(AsyncSet.fetch)
+    add = blocking(AsyncSet.add)
+    remove = blocking(AsyncSet.remove)
+
+
+class Hll(_DataType):
+    __doc__ = AsyncHll.__doc__
+    _kinds = AsyncHll._kinds
+    fetch = blocking(AsyncHll.fetch)
+    add = blocking(AsyncHll.add)
+
+
+class Map(_DataType):
+    __doc__ = AsyncMap.__doc__
+    _kinds = AsyncMap._kinds
+    fetch = blocking(AsyncMap.fetch)
+    update = blocking(AsyncMap.update)

@@ -22,6 +22,10 @@ class Broken(Error):
     """The connection failed before the response arrived."""
 
 
+class UnexpectedResponse(Error):
+    """The response is not one of a working node: it is a redirect, or the page of a proxy or of another server."""
+
+
 class TimedOut(Error):
     """The time limit of the client or of the node has passed."""
 

@@ -1,7 +1,10 @@
 """Defines the values of a key, and converts them to and from HTTP."""
 
+import contextlib
+import gzip
 import json
 import re
+import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -9,18 +12,21 @@ from email.utils import parsedate_to_datetime
 from typing import Any
 
 from ._errors import Siblings
-from ._world import Response
+from ._messages import Response, merged
+from ._responses import expect
 
-Term = int | str
+Term = int | str | bytes
 
-# Python reads 100 headers of 64 KiB, and a node adds some of its own.
+# Python's `http.client` reads 100 headers of 64 KiB, and a node adds some of its own.
 HEADERS_MAX = 81
 HEADER_BYTES_MAX = 65_000
 
 _META = "x-riak-meta-"
 _INDEX = "x-riak-index-"
 _NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
-_CONTROL = re.compile(r"[\x00-\x1f\x7f]")
+_CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
+_PART_HEADER = re.compile(rb"\r\n((?i:content-|x-)[^:]*):([^\r]*)")
+_CHARSET = re.compile(r';\s*charset="?([\w.:-]+)', re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -33,6 +39,10 @@ class Content:
     indexes: Mapping[str, Term | Sequence[Term]] = field(default_factory=dict)
     expires: datetime | None = field(default=None, compare=False)
     """The time at which a value that was read expires. A write ignores it."""
+    content_encoding: str | None = None
+    """The writer has compressed `value` in this way, such as `gzip`."""
+    omitted: int = field(default=0, compare=False)
+    """A read lacks so many fields of metadata and index entries, because a node sends at most 1,000 names."""
 
     @classmethod
     def of(cls, value: Any) -> "Content":
@@ -44,8 +54,14 @@ class Content:
         return cls(value.encode(), "text/plain; charset=utf-8") if isinstance(value, str) else cls.json(value)
 
     @classmethod
-    def json(cls, value: Any) -> "Content":
-        return cls(_to_json(value).encode(), "application/json")
+    def json(
+        cls,
+        value: Any,
+        *,
+        meta: Mapping[str, str] | None = None,
+        indexes: Mapping[str, Term | Sequence[Term]] | None = None,
+    ) -> "Content":
+        return cls(_to_json(value).encode(), "application/json", meta or {}, indexes or {})
 
 
 @dataclass(frozen=True)
@@ -65,7 +81,8 @@ class Object:
 
     @property
     def json_values(self) -> list[Any]:
-        return [json.loads(content.value) for content in self.contents]
+        """Parses each value, with regard to its charset and to the encodings `gzip` and `deflate`."""
+        return [_from_json(content) for content in self.contents]
 
     @property
     def value(self) -> bytes | None:
@@ -78,27 +95,49 @@ class Object:
 _to_json = json.JSONEncoder(separators=(",", ":"), allow_nan=False).encode
 
 
-def headers_of(content: Content) -> dict[str, str]:
+def _from_json(content: Content) -> Any:
+    value, encoding = content.value, (content.content_encoding or "").lower()
+    if encoding in ("gzip", "x-gzip", "deflate"):
+        value = zlib.decompress(value) if encoding == "deflate" else gzip.decompress(value)
+    try:
+        return json.loads(value)
+    except UnicodeDecodeError:
+        if charset := _CHARSET.search(content.content_type):
+            return json.loads(value.decode(charset[1]))
+        raise
+
+
+def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
+    if not isinstance(content.value, bytes | bytearray):
+        raise TypeError("the value of a Content must be bytes; use Content.of or Content.json for anything else")
     headers = {"Content-Type": header_value(content.content_type)}
     for name, value in content.meta.items():
         headers[_META + _header_name(name)] = header_value(value)
     for name, terms in content.indexes.items():
         each = [terms] if isinstance(terms, int | str | bytes) else terms
-        texts = [term.decode() if isinstance(term, bytes) else str(term) for term in each]
-        if any("," in text for text in texts):
-            raise ValueError(f"index {name}: HTTP cannot carry a term with a comma")
+        texts = [header_value(term if isinstance(term, str | bytes) else str(term)) for term in each]
+        if any(", " in text or ",\t" in text for text in texts):
+            raise ValueError(f"index {name}: HTTP cannot carry a term with a comma before a space")
         if texts:
-            headers[_INDEX + _header_name(name)] = ", ".join(map(header_value, texts))
+            # An empty term goes first, because HTTP drops the space at the end of a header.
+            headers[_INDEX + _header_name(name)] = ", ".join(sorted(dict.fromkeys(texts), key=bool))
     if len(headers) > HEADERS_MAX or max(map(len, headers.values())) > HEADER_BYTES_MAX:
         limits = f"{HEADERS_MAX - 1} names of metadata and indexes, each with {HEADER_BYTES_MAX} bytes"
-        raise ValueError(f"Python's HTTP library could not read this value back; allowed: {limits}")
+        raise ValueError(f"other HTTP clients could not read this value back; allowed: {limits}")
+    if content.content_encoding:
+        headers["Content-Encoding"] = header_value(content.content_encoding)
+    if context:
+        headers["X-Riak-Vclock"] = header_value(context)
     return headers
 
 
-def header_value(text: str) -> str:
-    if _CONTROL.search(text) or text != text.strip(" "):
-        raise ValueError(f"{text!r}: HTTP cannot carry control characters, or spaces at the ends")
-    return text.encode().decode("latin-1")
+def header_value(value: str | bytes) -> str:
+    if not isinstance(value, str | bytes):
+        raise TypeError(f"{value!r}: a context, a content type and a value of metadata must be strings")
+    text = (value.encode(errors="surrogateescape") if isinstance(value, str) else value).decode("latin-1")
+    if _CONTROL.search(text) or text != text.strip(" \t"):
+        raise ValueError(f"{value!r}: HTTP cannot carry control characters, or spaces at the ends")
+    return text
 
 
 def _header_name(name: str) -> str:
@@ -116,17 +155,21 @@ def object_of(response: Response) -> Object:
     context = response.headers.get("x-riak-vclock", "")
     if response.status == 404:
         return Object([], context, homes_of(response))
-    if response.status != 300:
-        return Object([_content_of(response.headers, response.body)], context, homes_of(response))
-    boundary = "\r\n--" + response.headers["content-type"].partition("boundary=")[2]
-    contents = []
-    for part in response.body.split(boundary.encode())[1:-1]:
-        head, _, body = part.partition(b"\r\n\r\n")
-        lines = (line.partition(": ") for line in head.decode("latin-1").split("\r\n"))
-        headers = {name.lower(): value for name, _, value in lines}
-        if "x-riak-deleted" not in headers:
-            contents.append(_content_of(headers, body))
+    expect(context and response.status in (200, 300))
+    parts = _parts_of(response) if response.status == 300 else [(response.headers, response.body)]
+    contents = [_content_of(headers, body) for headers, body in parts if "x-riak-deleted" not in headers]
     return Object(contents, context, homes_of(response))
+
+
+def _parts_of(response: Response) -> list[tuple[dict[str, str], bytes]]:
+    boundary = response.headers["content-type"].partition("boundary=")[2].partition(";")[0].strip('"')
+    start, *texts, end = response.body.split(f"\r\n--{boundary}".encode())
+    expect(boundary and not start and texts and end.startswith(b"--"))
+    parts = []
+    for text in texts:
+        head, body = text.split(b"\r\n\r\n", 1)
+        parts.append((merged([(name.lower(), value.strip()) for name, value in _PART_HEADER.findall(head)]), body))
+    return parts
 
 
 def _content_of(headers: dict[str, str], value: bytes) -> Content:
@@ -134,11 +177,26 @@ def _content_of(headers: dict[str, str], value: bytes) -> Content:
     indexes: dict[str, Sequence[Term]] = {}
     for name, raw in headers.items():
         if name.startswith((_META, _INDEX)):
-            text = raw.encode("latin-1").decode(errors="replace")
             if name.startswith(_META):
-                meta[name.removeprefix(_META)] = text
+                meta[name.removeprefix(_META)] = _text(raw)
             else:
-                terms = text.split(", ")
-                indexes[name.removeprefix(_INDEX)] = [int(it) for it in terms] if name.endswith("_int") else terms
+                indexes[name.removeprefix(_INDEX)] = [_term(name, it) for it in _text(raw).split(", ")]
     expires = parsedate_to_datetime(headers["x-cartwheel-expires"]) if "x-cartwheel-expires" in headers else None
-    return Content(value, headers.get("content-type", Content.content_type), meta, indexes, expires)
+    content_type = _text(headers.get("content-type", Content.content_type))
+    encoding = headers.get("content-encoding", "identity")
+    omitted = int(headers.get("x-cartwheel-omitted", 0))
+    return Content(
+        value, content_type, meta, indexes, expires, None if encoding == "identity" else _text(encoding), omitted
+    )
+
+
+def _text(header: str) -> str:
+    """Bytes that are not UTF-8 become surrogates, as in the names of files, and a write restores them."""
+    return header if header.isascii() else header.encode("latin-1").decode(errors="surrogateescape")
+
+
+def _term(index: str, text: str) -> Term:
+    """A number with more digits than Python converts stays text."""
+    with contextlib.suppress(ValueError):
+        return int(text) if index.endswith("_int") else text
+    return text

@@ -7,14 +7,16 @@ from functools import lru_cache
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._calls import Caller, Kind
-from ._world import Request, Response
+from ._calls import Call, Kind
+from ._messages import Request
 
 Name = str | bytes
 Options = Mapping[str, Any]
 
 READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quorum", "n_val", "timeout", "fill"])
 WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout", "ttl"])
+
+TIMEOUT_MS_MAX = 2**31
 
 _NUMBERED = "a77e3b"
 """The id of a numbered write has 18 random digits, then these, and then 8 of a checksum of the write."""
@@ -27,7 +29,8 @@ def segment(name: Name) -> str:
     if not name:
         raise ValueError("the name of a bucket, a key, or the term of a query cannot be empty")
     # A proxy could take `..` for a step in the path.
-    return quote(name, safe="").replace(".", "%2E")
+    raw = name.encode(errors="surrogateescape") if isinstance(name, str) else name
+    return quote(raw, safe="").replace(".", "%2E")
 
 
 def buckets_path(bucket_type: Name | None) -> str:
@@ -38,14 +41,38 @@ def bucket_path(bucket_type: Name | None, bucket: Name) -> str:
     return f"{buckets_path(bucket_type)}/{segment(bucket)}"
 
 
+def key_path(bucket_type: Name | None, bucket: Name, key: Name) -> str:
+    return f"{bucket_path(bucket_type, bucket)}/keys/{segment(key)}"
+
+
+def index_path(bucket_type: Name | None, bucket: Name, index: str, *terms: int | Name | None) -> str:
+    names = [it if isinstance(it, str | bytes) else str(it) for it in (index, *terms) if it is not None]
+    return f"{bucket_path(bucket_type, bucket)}/index/{'/'.join(map(segment, names))}"
+
+
+def split_options(options: Options) -> tuple[Options, Options]:
+    """Returns the options for the read and for the write of a call that does both."""
+    if not options:
+        return options, options
+    _check_names(options, READ_OPTIONS | WRITE_OPTIONS)
+    given = [option for option in options.items() if option[1] is not None]
+    return dict(it for it in given if it[0] in READ_OPTIONS), dict(it for it in given if it[0] in WRITE_OPTIONS)
+
+
+def _check_names(options: Options, allowed: frozenset[str]) -> None:
+    """Nodes ignore options that they do not know, so a mistyped one is refused here."""
+    if unknown := options.keys() - allowed:
+        raise TypeError(f"unknown option {min(unknown)!r}; allowed: {', '.join(sorted(allowed))}")
+
+
 def query_of(options: Options, allowed: frozenset[str] | None = None) -> str:
-    """Nodes ignore options that they do not know, so a mistyped one is refused here. A timeout is in seconds."""
+    """A timeout is in seconds."""
     if not options:
         return ""
-    if allowed is not None and (unknown := options.keys() - allowed):
-        raise TypeError(f"unknown option {min(unknown)!r}; allowed: {', '.join(sorted(allowed))}")
+    if allowed is not None:
+        _check_names(options, allowed)
     texts = {
-        name: max(round(value * 1000), 1)
+        name: round(min(max(value * 1000, 1), TIMEOUT_MS_MAX))
         if name == "timeout"
         else str(value).lower()
         if isinstance(value, bool)
@@ -56,27 +83,28 @@ def query_of(options: Options, allowed: frozenset[str] | None = None) -> str:
     return "?" + urlencode(texts, quote_via=quote) if texts else ""
 
 
-def write(caller: Caller, request: Request, request_id: str | None, kind: Kind = "write") -> Response:
+def name_write(call: Call, request: Request, request_id: str | None) -> str:
     if request_id is not None and not re.fullmatch("[0-9a-fA-F]{32}", request_id):
         raise ValueError(f"request_id {request_id!r}; allowed: 32 hexadecimal digits, as from `new_request_id`")
-    request.headers["X-Cartwheel-Request-Id"] = request_id or new_request_id(caller)
-    return caller.call(request, kind)
+    request.headers["X-Cartwheel-Request-Id"] = request_id = request_id or new_request_id(call)
+    return request_id
 
 
-def write_object(caller: Caller, request: Request, request_id: str | None) -> Response:
-    """Sends a put, or a delete with a context. Its attempts have numbers if the id is new.
+def name_object_write(call: Call, request: Request, request_id: str | None) -> Kind:
+    """Names a put, or a delete with a context. Its attempts have numbers if the id is new.
 
     An error shows the id to the program, which may use it for another value or context. A numbered attempt would
     replace that write, so the checksum gives it an id of its own.
     """
     kind: Kind = "write"
     if request_id is None:
-        request_id, kind = f"{caller.world.random_bits(72):018x}{_NUMBERED}{0:08x}", "numbered write"
+        request_id, kind = f"{call.world.random_bits(72):018x}{_NUMBERED}{0:08x}", "numbered write"
     if len(request_id) == 32 and request_id[18:24].lower() == _NUMBERED:
         head = zlib.crc32(ascii(sorted(request.headers.items())).encode())
         request_id = f"{request_id[:24]}{zlib.crc32(request.body, head):08x}"
-    return write(caller, request, request_id, kind)
+    name_write(call, request, request_id)
+    return kind
 
 
-def new_request_id(caller: Caller) -> str:
-    return f"{caller.world.random_bits(128):032x}"
+def new_request_id(call: Call) -> str:
+    return f"{call.world.random_bits(128):032x}"

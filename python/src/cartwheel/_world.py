@@ -1,46 +1,41 @@
 """Defines what a client needs of the world: nodes, a clock and random numbers. The simulator has its own."""
 
 import contextlib
-import re
 import secrets
-import ssl
+import socket
 import threading
 import time
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from dataclasses import dataclass
-from typing import NamedTuple, Protocol
+from dataclasses import dataclass, field
+from typing import Protocol
 
-import urllib3
-from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError, SSLError
+from urllib3.util import wait
 
-from ._errors import Broken, Denied, Error, Refused, TimedOut, Unreachable
+from ._blocking import finish
+from ._connection import Interest
+from ._errors import Error
+from ._messages import PING, Request, Response
+from ._nodes import Nodes
+from ._pool import Pool, Security
+from ._responses import is_sign_of_life
 
-CONNECTIONS_MAX = 64
-CONNECT_TIMEOUT = 2.0
-
-
-class Request(NamedTuple):
-    method: str
-    path: str
-    headers: dict[str, str]
-    """The values are bytes, as the text of Latin-1."""
-    body: bytes = b""
-
-
-class Response(NamedTuple):
-    status: int
-    headers: dict[str, str]
-    """The names are in lower case."""
-    body: bytes
-
-
-PING = Request("GET", "/ping", {})
+__all__ = [
+    "OUTSIDE_A_VISIT",
+    "PING",
+    "SIMULATED",
+    "AsyncWorld",
+    "RealWorld",
+    "Request",
+    "Response",
+    "Simulated",
+    "World",
+]
 
 
 class World(Protocol):
     def send(self, node: int, request: Request, timeout: float) -> Response:
-        """Raises `Unreachable` or `Denied` only if the request was not sent, and otherwise `Broken` or `TimedOut`."""
+        """Waits through `timeout` seconds of silence. `Unreachable` and `Denied` mean that nothing was sent."""
 
     def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
         """Returns at once, and later reports whether the node has responded."""
@@ -50,8 +45,6 @@ class World(Protocol):
     def sleep(self, seconds: float) -> None: ...
 
     def random_bits(self, count: int) -> int: ...
-
-    def close(self) -> None: ...
 
 
 class AsyncWorld(Protocol):
@@ -77,53 +70,36 @@ class Simulated:
     nodes: int
     world: World
     async_world: AsyncWorld
+    views: dict[object, Nodes] = field(default_factory=dict)
+    """Here each client of the application keeps what it has learnt about the nodes."""
 
 
 SIMULATED: ContextVar[Simulated | None] = ContextVar("cartwheel simulated", default=None)
 """While this is set, each call of any client goes there, and not to the client's own nodes."""
 
+OUTSIDE_A_VISIT: list[Callable[[], None]] = []
+"""These run before each call that goes to real nodes, and can prevent it with an exception."""
+
 
 class RealWorld:
-    def __init__(self, nodes: Sequence[str], tls: ssl.SSLContext | None, login: tuple[str, str] | None) -> None:
-        self._nodes = nodes
-        self._pools = [_pool(node, tls, needs_tls=login is not None) for node in nodes]
-        self._login = urllib3.make_headers(basic_auth=_latin1(":".join(login))) if login else {}
+    def __init__(self, nodes: Sequence[str], security: Security) -> None:
+        self.pools = [Pool(node, security) for node in nodes]
+        # A missing file should stop a program at its start, but a simulation needs none.
+        if SIMULATED.get() is None:
+            for pool in self.pools:
+                pool.load_tls()
 
     def send(self, node: int, request: Request, timeout: float) -> Response:
-        name = self._nodes[node]
-        try:
-            response = self._pools[node].urlopen(
-                request.method,
-                request.path,
-                request.body or None,
-                request.headers | self._login,
-                retries=False,
-                redirect=False,
-                decode_content=False,
-                timeout=urllib3.Timeout(total=timeout, connect=min(timeout, CONNECT_TIMEOUT)),
-            )
-        except ConnectTimeoutError as error:
-            raise Unreachable(f"{name} cannot be reached: {error.__cause__ or error}") from error
-        except ReadTimeoutError as error:
-            raise TimedOut(f"{name} has not responded within {timeout:.3g} s") from error
-        except HTTPError as error:
-            if isinstance(error, SSLError) and _is_of_handshake(error):
-                raise Denied(f"TLS with {name} has failed: {error}") from error
-            if request.method == "GET" and re.search(r"LineTooLong|got more than \d+ headers", repr(error)):
-                raise Refused("the value has more metadata than Python's HTTP library can read") from error
-            port = "; the client needs its port for HTTP, which is usually 8098" if name.endswith(":8087") else ""
-            raise Broken(f"{name} hung up: {error}{port}") from error
-        headers = {name.lower(): value for name, value in response.headers.itermerged()}
-        return Response(response.status, headers, response.data)
+        return finish(self.pools[node].send(request, timeout, _block))
 
     def ping(self, node: int, timeout: float, report: Callable[[bool], None]) -> None:
         def run() -> None:
             try:
-                self.send(node, PING, timeout)
+                response = self.send(node, PING, timeout)
             except Error:
                 report(False)
             else:
-                report(True)
+                report(is_sign_of_life(response))
 
         # No thread can start while the interpreter shuts down, but the caller's request can still succeed.
         with contextlib.suppress(RuntimeError):
@@ -139,26 +115,9 @@ class RealWorld:
         return secrets.randbits(count)
 
     def close(self) -> None:
-        for pool in self._pools:
+        for pool in self.pools:
             pool.close()
 
 
-def _pool(node: str, tls: ssl.SSLContext | None, needs_tls: bool) -> urllib3.HTTPConnectionPool:
-    url = urllib3.util.parse_url(node if "://" in node else f"{'https' if tls else 'http'}://{node}")
-    if url.scheme not in ("http", "https") or not url.host or url.path not in (None, "/") or url.auth:
-        raise ValueError(f"node {node!r}; allowed: HOST:PORT, or a URL such as https://HOST:PORT")
-    port = url.port or (None if "://" in node else 8098)
-    if url.scheme == "https":
-        return urllib3.HTTPSConnectionPool(url.host, port, maxsize=CONNECTIONS_MAX, ssl_context=tls)
-    if needs_tls or tls:
-        raise ValueError(f"node {node!r}: users and certificates need TLS; set ca_file, and use an https:// address")
-    return urllib3.HTTPConnectionPool(url.host, port, maxsize=CONNECTIONS_MAX)
-
-
-def _is_of_handshake(error: SSLError) -> bool:
-    reason = getattr(error.args[0], "reason", None) or ""
-    return any(word in reason for word in ("CERTIFICATE", "UNKNOWN_CA", "HANDSHAKE", "WRONG_VERSION"))
-
-
-def _latin1(text: str) -> str:
-    return text.encode().decode("latin-1")
+async def _block(sock: socket.socket, interest: Interest, seconds: float) -> None:
+    wait.wait_for_socket(sock, read=True, write=interest == "read or write", timeout=seconds)

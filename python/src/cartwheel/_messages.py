@@ -1,0 +1,36 @@
+"""Defines the requests and responses that pass between a client and its world."""
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+CONNECT_TIMEOUT = 2.0
+
+
+class Request(NamedTuple):
+    method: str
+    path: str
+    headers: dict[str, str]
+    """The values are bytes, as the text of Latin-1."""
+    body: bytes = b""
+    deadline: float | None = None
+    """Until this time of the world's clock, a transfer may go on beyond its timeout as long as bytes move."""
+    connect_timeout: float = CONNECT_TIMEOUT
+
+
+class Response(NamedTuple):
+    status: int
+    headers: dict[str, str]
+    """The names are in lower case."""
+    body: bytes
+
+
+PING = Request("GET", "/ping", {})
+
+
+def merged(fields: Iterable[tuple[bytes, bytes]]) -> dict[str, str]:
+    """Joins the values of a repeated header with commas, as HTTP defines it."""
+    headers: dict[str, str] = {}
+    for raw_name, raw_value in fields:
+        name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
+        headers[name] = f"{headers[name]}, {value}" if name in headers else value
+    return headers

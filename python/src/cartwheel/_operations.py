@@ -1,0 +1,234 @@
+"""Describes the calls for objects, listings and properties, sans-IO. Each is a method of both clients."""
+
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Protocol, TypeVar, cast
+
+from ._calls import Call, Caller
+from ._errors import ConditionFailed, Denied, QuorumUnmet
+from ._messages import PING, Request
+from ._objects import Content, Object, Term, header_value, headers_of, object_of
+from ._requests import (
+    READ_OPTIONS,
+    WRITE_OPTIONS,
+    Name,
+    Options,
+    bucket_path,
+    buckets_path,
+    key_path,
+    name_object_write,
+    name_write,
+    query_of,
+    split_options,
+)
+from ._responses import created_key, deleted, json_with, pong, written
+
+T = TypeVar("T")
+
+
+class AnyClient(Protocol):
+    _caller: Caller
+
+
+async def ping(self: AnyClient, /, *, timeout: float | None = None) -> None:
+    """Succeeds as soon as any node responds."""
+    await self._caller.begin(timeout).send(PING, "read", pong)
+
+
+async def get(
+    self: AnyClient, /, bucket: Name, key: Name, *, bucket_type: Name | None = None, **options: Any
+) -> Object:
+    """Returns all values of a key, and their context. A key that does not exist has no values."""
+    return await _read(self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key), options)
+
+
+async def put(
+    self: AnyClient,
+    /,
+    bucket: Name,
+    key: Name | None,
+    value: Any,
+    context: str | None = None,
+    *,
+    bucket_type: Name | None = None,
+    content_type: str | None = None,
+    meta: Mapping[str, str] | None = None,
+    indexes: Mapping[str, Term | Sequence[Term]] | None = None,
+    if_none_match: bool = False,
+    if_not_modified: bool = False,
+    request_id: str | None = None,
+    **options: Any,
+) -> Name:
+    """Stores bytes, a string, a `Content`, or anything else as JSON. It returns the key, or a new one for `None`.
+
+    The write replaces the values of the read whose `context` it has. All other values stay, as siblings.
+    With `ttl`, the value expires after that many whole seconds, or never if it is 0.
+    """
+    call, content = self._caller.begin(options.get("timeout")), Content.of(value)
+    if content_type or meta or indexes:
+        content = replace(
+            content,
+            content_type=content_type or content.content_type,
+            meta=meta or content.meta,
+            indexes=indexes or content.indexes,
+        )
+    headers = headers_of(content, context)
+    if if_not_modified and context:
+        headers["X-Riak-If-Not-Modified"] = headers["X-Riak-Vclock"]
+    elif if_not_modified or if_none_match:
+        headers["If-None-Match"] = "*"
+    path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
+    request = Request("POST" if key is None else "PUT", path + query_of(options, WRITE_OPTIONS), headers, content.value)
+    kind = name_object_write(call, request, request_id)
+    if key is None:
+        return await call.send(request, kind, created_key)
+    try:
+        await call.send(request, kind, written)
+    except ConditionFailed as error:
+        if error.may_be_done or not (if_not_modified and context and await _is_still_deleted(call, path, context)):
+            raise
+        del headers["X-Riak-If-Not-Modified"]
+        headers["If-None-Match"] = "*"
+        await call.send(request, kind, written)
+    return key
+
+
+async def delete(
+    self: AnyClient,
+    /,
+    bucket: Name,
+    key: Name,
+    context: str | None = None,
+    *,
+    bucket_type: Name | None = None,
+    request_id: str | None = None,
+    **options: Any,
+) -> None:
+    """Deletes the values of the read whose `context` it has. Without one, it reads first."""
+    call, path = self._caller.begin(options.get("timeout")), key_path(bucket_type, bucket, key)
+    for_read, for_write = split_options(options)
+    if context is None:
+        try:
+            found = await _read_for_delete(call, path, for_read)
+        except Denied:
+            # Then the node reads. A second attempt would read again, and could delete a later write.
+            request = Request("DELETE", path + query_of(options), {})
+            name_write(call, request, request_id)
+            return await call.send(request, "write once", deleted)
+        context = found.context if found.contents else ""
+    if context:
+        request = Request("DELETE", path + query_of(for_write), {"X-Riak-Vclock": header_value(context)})
+        await call.send(request, name_object_write(call, request, request_id), deleted)
+
+
+async def update(
+    self: AnyClient,
+    /,
+    bucket: Name,
+    key: Name,
+    merge: Callable[[list[bytes]], Awaitable[T]] | Callable[[list[bytes]], T],
+    *,
+    bucket_type: Name | None = None,
+    **options: Any,
+) -> T:
+    """Passes all values of a key to `merge`, replaces them by its result, and returns that.
+
+    Concurrent updates become siblings, so `merge` must use all the values that it gets. If a write may have been
+    done, the update does not start again, because `merge` would then be applied to its own result. The new
+    value has metadata and index entries only if `merge` returns them, in a `Content`.
+    """
+    path = key_path(bucket_type, bucket, key)
+    return cast(T, await _update(self._caller, path, lambda found: merge(found.values), Content.of, options))
+
+
+async def update_json(
+    self: AnyClient,
+    /,
+    bucket: Name,
+    key: Name,
+    merge: Callable[[list[Any]], Awaitable[T]] | Callable[[list[Any]], T],
+    *,
+    bucket_type: Name | None = None,
+    **options: Any,
+) -> T:
+    """Works like `update`, for values in JSON."""
+    path = key_path(bucket_type, bucket, key)
+    return cast(T, await _update(self._caller, path, lambda found: merge(found.json_values), Content.json, options))
+
+
+async def keys(
+    self: AnyClient, /, bucket: Name, *, bucket_type: Name | None = None, timeout: float | None = None
+) -> list[str]:
+    """Lists all keys of a bucket, up to 64 MiB of them. `query(bucket, "$bucket", "_")` reads them in pages."""
+    path = f"{bucket_path(bucket_type, bucket)}/keys"
+    return list((await listing(self, path, "keys", {"keys": True, "timeout": timeout}))["keys"])
+
+
+async def buckets(self: AnyClient, /, *, bucket_type: Name | None = None, timeout: float | None = None) -> list[str]:
+    found = await listing(self, buckets_path(bucket_type), "buckets", {"buckets": True, "timeout": timeout})
+    return list(found["buckets"])
+
+
+async def props(
+    self: AnyClient, /, bucket: Name, *, bucket_type: Name | None = None, timeout: float | None = None
+) -> dict[str, Any]:
+    request = Request("GET", f"{bucket_path(bucket_type, bucket)}/props", {})
+    return dict((await self._caller.begin(timeout).send(request, "read", json_with("props", dict)))["props"])
+
+
+async def set_props(
+    self: AnyClient,
+    /,
+    bucket: Name,
+    props: Mapping[str, Any],
+    *,
+    bucket_type: Name | None = None,
+    timeout: float | None = None,
+) -> None:
+    content = Content.json({"props": dict(props)})
+    request = Request("PUT", f"{bucket_path(bucket_type, bucket)}/props", headers_of(content), content.value)
+    await self._caller.begin(timeout).send(request, "write", written)
+
+
+async def listing(client: AnyClient, path: str, field: str, options: Options) -> dict[str, Any]:
+    request = Request("GET", path + query_of(options), {})
+    return await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
+
+
+def _read(call: Call, path: str, options: Options) -> Awaitable[Object]:
+    request = Request("GET", path + query_of(options, READ_OPTIONS), {"Accept": "multipart/mixed, */*;q=0.5"})
+    return call.send(request, "read", object_of)
+
+
+async def _read_for_delete(call: Call, path: str, options: Options) -> Object:
+    """A delete is a write, so one copy is enough while R nodes cannot be reached, unless the caller insists."""
+    try:
+        return await _read(call, path, {"fill": "never", **options})
+    except QuorumUnmet:
+        if "r" in options:
+            raise
+        return await _read(call, path, {"fill": "never", **options, "r": 1, "notfound_ok": False})
+
+
+async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
+    """For a node, "not modified" never holds for a deleted key, even with the context of its tombstone."""
+    try:
+        found = await _read(call, path, {"fill": "never"})
+    except Denied:
+        return False
+    return not found.contents and found.context == context
+
+
+async def _update(
+    caller: Caller, path: str, merge: Callable[[Object], Any], encode: Callable[[Any], Content], options: Options
+) -> Any:
+    call = caller.begin(options.get("timeout"))
+    for_read, for_write = split_options(options)
+    found = await _read(call, path, {"fill": "with_siblings", **for_read})
+    value = merge(found)
+    if hasattr(type(value), "__await__"):
+        value = await value
+    content = value if isinstance(value, Content) else encode(value)
+    request = Request("PUT", path + query_of(for_write), headers_of(content, found.context), content.value)
+    await call.send(request, name_object_write(call, request, None), written)
+    return value

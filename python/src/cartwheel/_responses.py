@@ -1,0 +1,135 @@
+"""Decides what a response means. It is a success only if it has the form that a node gives it for that request."""
+
+import json
+import re
+from collections.abc import Callable
+from typing import Any, TypeVar
+from urllib.parse import unquote_plus
+
+from . import _errors as errors
+from ._messages import PING, Request, Response
+
+T = TypeVar("T")
+
+Reader = Callable[[Response], T]
+"""A reader raises `ValueError`, `LookupError` or `TypeError` if the response has another form."""
+
+_ABSENT = re.compile(rb'not found\n?|\{"type":"\w+","error":"notfound"\}')
+
+# Riak's API tells errors apart only by their texts. A text can quote names and values of the user, so each pattern
+# begins at the start of "STATUS BODY". The first match counts.
+_ERRORS: list[tuple[str, type[errors.Error]]] = [
+    (r"404 (Unknown bucket type|there is no such active bucket type)", errors.NoSuchType),
+    (r"301 Counters in the default|403 Bucket (datatype|must be)", errors.Refused),
+    (r"409 (too many siblings|Counters require)", errors.Refused),
+    (r"401|403|426", errors.Denied),
+    (r"409|412", errors.ConditionFailed),
+    (r"500 Error:\n\{precondition,\{not_present,", errors.NotPresent),
+    (r"400|406|413|414|415|431|500 (Error:\n|stored content of)|503 the list is longer", errors.Refused),
+    (r"503 (\w+-value unsatisfied|Too Many write failures|insufficient_vnodes_available)", errors.QuorumUnmet),
+    (r"408|503 (request timed out|timeout$)", errors.TimedOut),
+    (r"429|500 the coordinator's store failed|503 (overload|not_a_member)$", errors.Overloaded),
+    (r"503 [^<]*; (nothing was done|try again later)$", errors.Overloaded),
+]
+
+_MESSAGES = {
+    301: "the bucket type `default` holds no data types but counters; create a bucket type with the property `datatype`",
+    401: "the node needs a valid user and password",
+    414: "the bucket type, the bucket and the key are too long",
+    431: "the key, the context, the metadata and the index entries together exceed the node's header_bytes_max",
+}
+
+
+def interpret(request: Request, response: Response, read: Reader[T]) -> T:
+    if response.status > 300 and not (response.status == 404 and _ABSENT.fullmatch(response.body)):
+        raise _error_of(request, response)
+    try:
+        return read(response)
+    except (ValueError, LookupError, TypeError) as error:
+        raise _unexpected(response) from error
+
+
+def check_origin(request: Request, response: Response) -> None:
+    """Any server on a real network may say "done" or "not found", so these need the exact form of a node's."""
+    content_type, is_exact = response.headers.get("content-type", ""), True
+    if response.status == 204:
+        # One of these headers is enough, because a proxy may drop the other.
+        repeats_type = content_type == request.headers.get("Content-Type", "text/html")
+        is_exact = repeats_type or "accept-encoding" in response.headers.get("vary", "").lower()
+    elif response.status == 404 and response.body.startswith(b"not found"):
+        is_exact = response.body == b"not found\n" and content_type.startswith("text/plain")
+    if not is_exact:
+        raise _unexpected(response)
+
+
+def is_sign_of_life(response: Response) -> bool:
+    """A node that refuses a ping is alive too, but the page of a proxy proves nothing."""
+    try:
+        return interpret(PING, response, lambda it: it.status == 404 or it.body == b"OK")
+    except errors.Error as error:
+        return not isinstance(error, errors.UnexpectedResponse)
+
+
+def expect(holds: object) -> None:
+    if not holds:
+        raise ValueError("a node does not send this response")
+
+
+def pong(response: Response) -> None:
+    expect(response.status == 200 and response.body == b"OK")
+
+
+def written(response: Response) -> None:
+    expect(response.status == 204)
+
+
+def deleted(response: Response) -> None:
+    expect(response.status in (204, 404))
+
+
+def created_key(response: Response) -> str:
+    bucket, _, key = response.headers["location"].rpartition("/keys/")
+    expect(response.status == 201 and "/buckets/" in bucket and key)
+    return unquote_plus(key)
+
+
+def json_with(field: str, kind: type) -> Reader[dict[str, Any]]:
+    def read(response: Response) -> dict[str, Any]:
+        found: dict[str, Any] = json.loads(response.body)
+        expect(response.status == 200 and isinstance(found, dict))
+        if "error" in found:
+            # A listing has sent its status before it fails.
+            error = _class_of(503, str(found["error"]))
+            raise error(f"the listing has failed: {found['error']}") if error else _unexpected(response)
+        expect(isinstance(found[field], kind))
+        return found
+
+    return read
+
+
+def _class_of(status: int, body: str) -> type[errors.Error] | None:
+    line = f"{status} {body}"
+    return next((error for pattern, error in _ERRORS if re.match(pattern, line)), None)
+
+
+def _error_of(request: Request, response: Response) -> errors.Error:
+    status, body = response.status, response.body.decode(errors="replace").strip()
+    if status == 404 and request.path.startswith("/types/") and "mochiweb+webmachine" in body:
+        return errors.NoSuchType(f"Unknown bucket type: {unquote_plus(request.path.split('/')[2])}")
+    error, details = _class_of(status, body), response.headers.get("x-cartwheel-error")
+    if error is None:
+        return errors.Error(details) if details else _unexpected(response)
+    if error is errors.ConditionFailed:
+        return error("the condition does not hold")
+    text = body.removeprefix("Error:\n") if body and not body.startswith("<") else f"status {status}"
+    return error(text if error is errors.NoSuchType else details or _MESSAGES.get(status, text))
+
+
+def _unexpected(response: Response) -> errors.UnexpectedResponse:
+    status, location = response.status, response.headers.get("location")
+    what = f"a redirect to {location}" if location else repr(response.body[:200].decode(errors="replace").strip())
+    error = errors.UnexpectedResponse(
+        f"the response has the status {status} and {what}; check that the address leads to a working node"
+    )
+    error.may_be_done = not (status in (301, 307, 308) or 400 <= status < 500)
+    return error
