@@ -10,7 +10,17 @@ from ._contexts import Memory, effects
 from ._errors import Denied, Refused
 from ._messages import Request, Response
 from ._objects import homes_of
-from ._requests import READ_OPTIONS, WRITE_OPTIONS, Name, Options, bucket_path, name_write, query_of, segment
+from ._requests import (
+    ESCAPED_NAMES,
+    READ_OPTIONS,
+    WRITE_OPTIONS,
+    Name,
+    Options,
+    bucket_path,
+    name_write,
+    query_of,
+    segment,
+)
 from ._responses import expect, written
 
 _VALUES = {"counter": int, "hll": int, "set": list, "gset": list, "map": dict}
@@ -47,12 +57,13 @@ class _DataType:
     async def _fetch(self, options: Options, empty: Any) -> Any:
         memory = self._memory()
         changes = memory.changes
-        found, memory.homes = await self._read(self._caller.begin(options.get("timeout")), options)
+        query = query_of(options, READ_OPTIONS, ESCAPED_NAMES)
+        found, memory.homes = await self._read(self._caller.begin(options.get("timeout")), query)
         memory.fetched = (changes, found.get("context"))
         return found.get("value", empty)
 
-    async def _read(self, call: Call, options: Options) -> tuple[dict[str, Any], int | None]:
-        return await call.send(Request("GET", self._path + query_of(options, READ_OPTIONS), {}), "read", self._parse)
+    async def _read(self, call: Call, query: str) -> tuple[dict[str, Any], int | None]:
+        return await call.send(Request("GET", self._path + query, {}), "read", self._parse)
 
     def _parse(self, response: Response) -> tuple[dict[str, Any], int | None]:
         found = json.loads(response.body) if response.body.startswith(b"{") else {}
@@ -67,7 +78,8 @@ class _DataType:
     async def _change(self, change: Any, request_id: str | None, options: Options) -> None:
         call, memory = self._caller.begin(options.get("timeout")), self._memory()
         headers = {"Content-Type": "text/plain" if self._is_old_counter else "application/json"}
-        request = Request("POST", self._path + query_of(options, WRITE_OPTIONS), headers)
+        query = query_of(options, WRITE_OPTIONS, f"datatype={','.join(self._kinds)}")
+        request = Request("POST", self._path + query, headers)
         request_id = name_write(call, request, request_id)
         places = list(effects(self._kinds[0], change))
         context = memory.fetched[1] if self._kinds[0] == "map" else None
@@ -84,7 +96,7 @@ class _DataType:
 
     async def _present_context(self, call: Call) -> str | None:
         try:
-            found, _ = await self._read(call, {"fill": "never"})
+            found, _ = await self._read(call, "?fill=never")
         except Denied:
             # The user may only write. Without a context, the node removes what it finds.
             return None

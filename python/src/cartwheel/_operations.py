@@ -9,6 +9,7 @@ from ._errors import ConditionFailed, Denied, QuorumUnmet
 from ._messages import PING, Request
 from ._objects import Content, Object, Term, header_value, headers_of, object_of
 from ._requests import (
+    ESCAPED_NAMES,
     READ_OPTIONS,
     WRITE_OPTIONS,
     Name,
@@ -75,7 +76,7 @@ async def put(
     headers = headers_of(content, context)
     if if_not_modified and context:
         headers["X-Riak-If-Not-Modified"] = headers["X-Riak-Vclock"]
-    elif if_not_modified or if_none_match:
+    if if_none_match or (if_not_modified and not context):
         headers["If-None-Match"] = "*"
     path = f"{bucket_path(bucket_type, bucket)}/keys" if key is None else key_path(bucket_type, bucket, key)
     request = Request("POST" if key is None else "PUT", path + query_of(options, WRITE_OPTIONS), headers, content.value)
@@ -191,7 +192,7 @@ async def set_props(
 
 
 async def listing(client: AnyClient, path: str, field: str, options: Options) -> dict[str, Any]:
-    request = Request("GET", path + query_of(options), {})
+    request = Request("GET", path + query_of(options, more=ESCAPED_NAMES), {})
     return await client._caller.begin(options["timeout"]).send(request, "read", json_with(field, list))
 
 

@@ -17,6 +17,8 @@ READ_OPTIONS = frozenset(["r", "pr", "basic_quorum", "notfound_ok", "sloppy_quor
 WRITE_OPTIONS = frozenset(["w", "pw", "dw", "node_confirms", "sloppy_quorum", "n_val", "timeout", "ttl"])
 
 TIMEOUT_MS_MAX = 2**31
+ESCAPED_NAMES = "names=escaped"
+"""A node then writes bytes that are not UTF-8 as surrogates, which `segment` turns into the same bytes again."""
 
 _NUMBERED = "a77e3b"
 """The id of a numbered write has 18 random digits, then these, and then 8 of a checksum of the write."""
@@ -27,7 +29,7 @@ def segment(name: Name) -> str:
     if not isinstance(name, str | bytes):
         raise TypeError(f"{name!r}: a name must be a string or bytes")
     if not name:
-        raise ValueError("the name of a bucket, a key, or the term of a query cannot be empty")
+        raise ValueError("the name of a bucket type, a bucket, a key or an index cannot be empty")
     # A proxy could take `..` for a step in the path.
     raw = name.encode(errors="surrogateescape") if isinstance(name, str) else name
     return quote(raw, safe="").replace(".", "%2E")
@@ -46,8 +48,10 @@ def key_path(bucket_type: Name | None, bucket: Name, key: Name) -> str:
 
 
 def index_path(bucket_type: Name | None, bucket: Name, index: str, *terms: int | Name | None) -> str:
-    names = [it if isinstance(it, str | bytes) else str(it) for it in (index, *terms) if it is not None]
-    return f"{bucket_path(bucket_type, bucket)}/index/{'/'.join(map(segment, names))}"
+    names = [it if isinstance(it, str | bytes) else str(it) for it in terms if it is not None]
+    end = "".join(f"/{segment(name) if name else ''}" for name in names)
+    # A node drops one slash at the end, which would take an empty term with it.
+    return f"{bucket_path(bucket_type, bucket)}/index/{segment(index)}{end}{'/' if end.endswith('/') else ''}"
 
 
 def split_options(options: Options) -> tuple[Options, Options]:
@@ -65,10 +69,10 @@ def _check_names(options: Options, allowed: frozenset[str]) -> None:
         raise TypeError(f"unknown option {min(unknown)!r}; allowed: {', '.join(sorted(allowed))}")
 
 
-def query_of(options: Options, allowed: frozenset[str] | None = None) -> str:
+def query_of(options: Options, allowed: frozenset[str] | None = None, more: str = "") -> str:
     """A timeout is in seconds."""
     if not options:
-        return ""
+        return more and f"?{more}"
     if allowed is not None:
         _check_names(options, allowed)
     texts = {
@@ -80,7 +84,8 @@ def query_of(options: Options, allowed: frozenset[str] | None = None) -> str:
         for name, value in options.items()
         if value is not None
     }
-    return "?" + urlencode(texts, quote_via=quote) if texts else ""
+    query = f"{urlencode(texts, quote_via=quote)}&{more}".strip("&")
+    return query and f"?{query}"
 
 
 def name_write(call: Call, request: Request, request_id: str | None) -> str:
