@@ -1,6 +1,7 @@
 //! Runs an application with many seeds, and shrinks and explains the first failure.
 
 mod progress;
+mod seeds;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -8,7 +9,6 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cartwheel_core::bucket::Props;
@@ -18,6 +18,7 @@ use cartwheel_sim::{BUILD, Scenario, ScenarioFile, application};
 use serde::{Deserialize, Serialize};
 
 use self::progress::Progress;
+use self::seeds::Seeds;
 use self::verdict::{Kind, cause, counted, whose_fault};
 use crate::program::{CHECK, SETUP, Subject};
 use crate::run::{Outcome, Tally, run};
@@ -52,12 +53,15 @@ pub struct Summary {
     pub visits: BTreeMap<String, u64>,
     /// The number of visits of each name that an error of the client has ended.
     pub errors: BTreeMap<String, u64>,
+    /// The number of visits of each name that have crashed, because the test asks for crashes.
+    pub crashes: BTreeMap<String, u64>,
     /// The digest of the run with the first seed.
     pub trace_digest: String,
     #[serde(flatten)]
     judgement: Judgement,
+    /// Each error comes from the lowest seed that has one, so the order of the runs does not matter.
     #[serde(skip)]
-    first_errors: BTreeMap<String, String>,
+    first_errors: BTreeMap<String, (u64, String)>,
 }
 
 /// A seed has failed, or the campaign could check nothing. [`Display`](fmt::Display) gives the whole story.
@@ -135,8 +139,12 @@ fn check(subject: &dyn Subject, scenario: &Scenario) -> Result<Vec<(String, Prop
 
 impl Campaign<'_> {
     fn run(&self, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
+        self.run_in(self.subject, scenario, seed, story)
+    }
+
+    fn run_in(&self, subject: &dyn Subject, scenario: &Scenario, seed: u64, story: Story) -> Outcome {
         let scenario = &self.original.with_base(scenario.clone());
-        self.progress.of_seed(seed, || run(self.subject, &self.types, scenario, seed, story, None))
+        self.progress.of_seed(seed, || run(subject, &self.types, scenario, seed, story, None))
     }
 
     /// Runs a seed twice, and fails if the runs differ.
@@ -163,29 +171,32 @@ impl Campaign<'_> {
             self.progress.set(format!("{} of {} seeds", summary.seeds, seeds.end - seeds.start));
         };
         add(first);
-        // All seeds below the lowest failing one are run, so the number of threads does not matter.
-        let (next, end) = (AtomicU64::new(seeds.start + 1), AtomicU64::new(seeds.end));
-        let work = || {
-            let take = || {
-                Some(next.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < end.load(Ordering::Relaxed))
-            };
-            for seed in std::iter::from_fn(take) {
-                let outcome = self.run(scenario, seed, Story::default());
+        let queue = Mutex::new(Seeds::new(seeds.start + 1..seeds.end));
+        let queue = || queue.lock().expect("no thread panics with the lock");
+        let work = |subject: &dyn Subject| {
+            for seed in std::iter::from_fn(|| queue().take()) {
+                let outcome = self.run_in(subject, scenario, seed, Story::default());
+                if subject.has_quit() {
+                    return queue().put_back(seed);
+                }
                 if Kind::of(&outcome).is_some() {
-                    end.fetch_min(seed, Ordering::Relaxed);
+                    queue().fail(seed);
                 }
                 add(outcome);
             }
         };
         std::thread::scope(|scope| {
-            (1..self.settings.threads).for_each(|_| _ = scope.spawn(work));
-            work();
-        });
-        match end.into_inner() {
-            seed if seed == seeds.end => {
-                summary.into_inner().expect("no thread panics with the lock").checked(self.subject)
+            for subject in (1..self.settings.threads).map(|_| self.subject).chain(self.subject.workers()) {
+                scope.spawn(move || work(subject));
             }
-            seed => match self.tell(scenario, seed)? {
+            work(self.subject);
+        });
+        // A worker may have put its seed back after all others had ended.
+        work(self.subject);
+        let failing = queue().failing;
+        match failing {
+            None => summary.into_inner().expect("no thread panics with the lock").checked(self.subject),
+            Some(seed) => match self.tell(scenario, seed)? {
                 outcome if Kind::of(&outcome).is_some() => Err(self.explain(scenario, &outcome)),
                 _ => Err(not_deterministic(seed, None)),
             },
@@ -348,11 +359,16 @@ impl Summary {
         for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
             *ruling = Ruling::NotChecked { why: "no request was a case on which its judge can rule".into() };
         }
-        for (name, Tally { done, errors, first_error }) in outcome.tallies {
+        for (name, Tally { done, errors, crashes, first_error }) in outcome.tallies {
             *self.visits.entry(name.clone()).or_default() += done;
+            if crashes > 0 {
+                *self.crashes.entry(name.clone()).or_default() += crashes;
+            }
             if let Some(error) = first_error {
                 *self.errors.entry(name.clone()).or_default() += errors;
-                self.first_errors.entry(name).or_insert(error);
+                let error = (outcome.report.seed, error);
+                let first = self.first_errors.entry(name).or_insert_with(|| error.clone());
+                *first = error.min(first.clone());
             }
         }
     }
@@ -370,7 +386,7 @@ impl Summary {
             return Ok(self);
         };
         let why = match self.first_errors.get(name) {
-            Some(error) => format!("ended with an error each time, such as: {error}"),
+            Some((_, error)) => format!("ended with an error each time, such as: {error}"),
             None => "never began; use a longer scenario, or more seeds".into(),
         };
         Err(format!(
@@ -386,7 +402,10 @@ impl fmt::Display for Summary {
         writeln!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
         for (name, done) in &self.visits {
             write!(f, "{name:13} {done} done")?;
-            if let Some((errors, first)) = self.errors.get(name).zip(self.first_errors.get(name)) {
+            if let Some(crashes) = self.crashes.get(name) {
+                write!(f, ", {crashes} crashed")?;
+            }
+            if let Some((errors, (_, first))) = self.errors.get(name).zip(self.first_errors.get(name)) {
                 write!(f, ", {errors} ended by an error, such as: {first}")?;
             }
             writeln!(f)?;

@@ -4,15 +4,17 @@
 //! the result of the campaign. Bytes travel as the text of Latin-1.
 
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Stdin, Stdout, Write};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
-use cartwheel_sim::application::Ticket;
+use cartwheel_sim::application::{EPOCH_NS, Ticket};
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Failure, Settings, Summary, fuzz};
-use crate::program::{Action, Definition, Ending, Event, Program, Reply, Request, Subject, Task};
+use crate::program::{Action, Definition, Ending, Event, Mistake, Program, Reply, Request, Subject, Task};
 
 /// The client reads none of these headers, and each of them would cost it time.
 const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
@@ -21,6 +23,12 @@ const UNREAD: [&str; 4] = ["etag", "last-modified", "link", "vary"];
 struct Greeting {
     definition: Definition,
     settings: Settings,
+    /// Each further process has two inherited descriptors: one to read from it, and one to write to it. It sends no greeting.
+    #[serde(default)]
+    workers: Vec<[u32; 2]>,
+    /// The application understands `Line::Finish`.
+    #[serde(default)]
+    finishes: bool,
 }
 
 #[derive(Serialize)]
@@ -28,6 +36,8 @@ struct Greeting {
 enum Line<'a> {
     Start {
         seed: u64,
+        /// The wall clock shows this time when `now_ns` is 0.
+        epoch_ns: u64,
         nodes: &'a [Vec<u32>],
     },
     Begin {
@@ -48,6 +58,8 @@ enum Line<'a> {
         ticket: Ticket,
         outcome: &'static str,
     },
+    /// This ends each run. It also asks a worker whether it takes part.
+    Finish,
     Passed {
         text: String,
         #[serde(flatten)]
@@ -70,27 +82,43 @@ enum Step {
         timeout_ns: u64,
     },
     Sleep(Ticket, u64),
+    Abandon(Ticket),
     Note(usize, String),
+    Fail(usize, Mistake),
     End(usize, Ending),
 }
 
 struct Process {
     definition: Definition,
     pipes: Mutex<Pipes>,
-    on_error: fn(&str) -> !,
+    workers: Vec<Self>,
+    finishes: bool,
+    /// A worker has none, because the campaign can go on without it.
+    on_error: Option<fn(&str) -> !>,
+    has_quit: AtomicBool,
 }
 
 struct Pipes {
-    input: BufReader<Stdin>,
-    output: Stdout,
+    input: BufReader<Box<dyn Read + Send>>,
+    output: Box<dyn Write + Send>,
     buffer: Vec<u8>,
 }
 
 /// The lines travel over standard input and output. A run cannot go on without its application, so `on_error` must end this process.
 pub fn serve(on_error: fn(&str) -> !) {
-    let mut pipes = Pipes { input: BufReader::new(io::stdin()), output: io::stdout(), buffer: Vec::new() };
-    let Greeting { definition, settings } = pipes.receive().unwrap_or_else(|why| on_error(&why));
-    let process = Process { definition, pipes: Mutex::new(pipes), on_error };
+    let mut pipes = Pipes::new(io::stdin(), io::stdout());
+    let Greeting { definition, settings, workers, finishes } =
+        pipes.receive().unwrap_or_else(|why| on_error(&why));
+    let worker = |pipes| Process {
+        definition: definition.clone(),
+        pipes: Mutex::new(pipes),
+        workers: Vec::new(),
+        finishes,
+        on_error: None,
+        has_quit: AtomicBool::new(false),
+    };
+    let workers = workers.into_iter().flat_map(Pipes::inherited).map(worker).collect();
+    let process = Process { workers, on_error: Some(on_error), ..worker(pipes) };
     let result = match fuzz(&process, &Settings { threads: 1, ..settings }) {
         Ok(summary) => Line::Passed { text: summary.to_string(), summary },
         Err(failure) => Line::Failed(failure),
@@ -99,6 +127,15 @@ pub fn serve(on_error: fn(&str) -> !) {
 }
 
 impl Pipes {
+    fn new(input: impl Read + Send + 'static, output: impl Write + Send + 'static) -> Self {
+        Self { input: BufReader::new(Box::new(input)), output: Box::new(output), buffer: Vec::new() }
+    }
+
+    fn inherited(descriptors: [u32; 2]) -> io::Result<Self> {
+        let [input, output] = descriptors.map(|descriptor| format!("/dev/fd/{descriptor}"));
+        Ok(Self::new(File::open(input)?, File::options().write(true).open(output)?))
+    }
+
     fn send(&mut self, line: &Line<'_>) -> Result<(), String> {
         self.buffer.clear();
         serde_json::to_writer(&mut self.buffer, line).map_err(|error| error.to_string())?;
@@ -126,10 +163,18 @@ impl Process {
 
     fn exchange(&self, line: &Line<'_>) -> Vec<Action> {
         let mut pipes = self.pipes();
-        let steps = pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>());
-        steps
-            .and_then(|steps| steps.into_iter().map(action).collect())
-            .unwrap_or_else(|why| (self.on_error)(&why))
+        let steps = if self.has_quit() {
+            Err("it has quit".into())
+        } else {
+            pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>())
+        };
+        steps.and_then(|steps| steps.into_iter().map(action).collect()).unwrap_or_else(|message| {
+            if let Some(on_error) = self.on_error {
+                on_error(&message);
+            }
+            self.has_quit.store(true, Ordering::Relaxed);
+            vec![Action::Fail { client: 0, mistake: Mistake { place: "a worker".into(), message } }]
+        })
     }
 }
 
@@ -139,8 +184,17 @@ impl Subject for Process {
     }
 
     fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_> {
-        self.exchange(&Line::Start { seed, nodes });
+        self.exchange(&Line::Start { seed, epoch_ns: EPOCH_NS, nodes });
         Box::new(self)
+    }
+
+    fn workers(&self) -> Vec<&dyn Subject> {
+        self.workers.iter().for_each(|mut worker| worker.finish());
+        self.workers.iter().filter(|worker| !worker.has_quit()).map(|worker| worker as _).collect()
+    }
+
+    fn has_quit(&self) -> bool {
+        self.has_quit.load(Ordering::Relaxed)
     }
 }
 
@@ -160,6 +214,12 @@ impl Program for &Process {
             Event::Reply(ticket, Reply::Broken | Reply::Frames(_)) => (ticket, "broken"),
         };
         self.exchange(&Line::Other { now_ns, ticket, outcome })
+    }
+
+    fn finish(&mut self) {
+        if self.finishes {
+            self.exchange(&Line::Finish);
+        }
     }
 }
 
@@ -181,6 +241,8 @@ fn action(step: Step) -> Result<Action, String> {
         }
         Step::Sleep(ticket, ns) => Action::Sleep(ticket, ns),
         Step::Note(client, text) => Action::Note { client, text },
+        Step::Abandon(ticket) => Action::Abandon(ticket),
+        Step::Fail(client, mistake) => Action::Fail { client, mistake },
         Step::End(client, ending) => Action::End { client, ending },
     })
 }

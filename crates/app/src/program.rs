@@ -23,11 +23,24 @@ pub trait Subject: Sync {
 
     /// Creates the application for one run. `nodes` has the nodes that each client knows.
     fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_>;
+
+    /// Returns further processes of the application. Each runs seeds of the search beside this one.
+    fn workers(&self) -> Vec<&dyn Subject> {
+        Vec::new()
+    }
+
+    /// A worker can quit at any time. Its last run then says nothing.
+    fn has_quit(&self) -> bool {
+        false
+    }
 }
 
 pub trait Program {
     /// Lets the application run until all its visits wait.
     fn step(&mut self, now_ns: u64, event: Event) -> Vec<Action>;
+
+    /// No step follows.
+    fn finish(&mut self) {}
 }
 
 #[derive(Debug)]
@@ -54,12 +67,17 @@ pub enum Action {
         request: Request,
         timeout_ns: Option<u64>,
     },
-    #[cfg_attr(not(feature = "rust"), expect(dead_code, reason = "Python's requests have timeouts"))]
+    /// No reply comes for this request or sleep.
     Abandon(Ticket),
     Sleep(Ticket, u64),
     Note {
         client: usize,
         text: String,
+    },
+    /// A task has failed beside the visit of the client.
+    Fail {
+        client: usize,
+        mistake: Mistake,
     },
     End {
         client: usize,
@@ -93,6 +111,8 @@ pub enum Ending {
     Done,
     /// The visit has not caught an error of the client.
     Error(String),
+    /// The test has asked for crashes, and one has ended the visit between two requests.
+    Crashed,
     Failed(Mistake),
 }
 

@@ -40,6 +40,7 @@ pub struct Tally {
     pub done: u64,
     /// An error of the client has ended these visits.
     pub errors: u64,
+    pub crashes: u64,
     pub first_error: Option<String>,
 }
 
@@ -88,6 +89,7 @@ pub fn run(
     observers.on_recording = on_recording.map(|it| it as _);
     let (report, spelled_out) =
         application::run_with_keys(scenario, &scenario.further, seed, &mut run, observers);
+    run.program.finish();
     let Run { mistake, tallies, story, .. } = run;
     Outcome { report, spelled_out, mistake, tallies, story }
 }
@@ -235,6 +237,10 @@ impl Run<'_> {
                 Action::Note { client, text } => {
                     self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
+                Action::Fail { client, mistake: Mistake { place, message } } => {
+                    self.story.note(cluster.now_ns(), client, || "has a task that FAILS".into());
+                    self.fail("a task".into(), &place, message);
+                }
                 Action::End { client, ending } => self.end(cluster, client, ending),
             }
         }
@@ -246,6 +252,10 @@ impl Run<'_> {
             (self.tallies.entry(task.name.clone()).or_default(), matches!(ending, Ending::Done));
         match ending {
             Ending::Done => tally.done += 1,
+            Ending::Crashed => {
+                self.story.note(cluster.now_ns(), client, || "CRASHES before its next request".into());
+                tally.crashes += 1;
+            }
             Ending::Error(error) => {
                 self.story.note(cluster.now_ns(), client, || format!("ends with an error: {error}"));
                 tally.errors += 1;

@@ -17,12 +17,16 @@ use crate::scenario::{AppVisit, FurtherKeys, Scenario, Span};
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 use crate::simulator::agenda::event_seeds::{EventPlace, Subject};
+use crate::simulator::nodes::clock::EPOCH_US;
 use crate::simulator::observers::Observers;
 pub use crate::simulator::search::shrink::application::shrink;
 pub use crate::simulator::workload::AttemptFailure;
 use crate::simulator::workload::{AppAttempt, NextStep, OutgoingRequest};
 use crate::views::report::Report;
 pub use crate::views::trace::operation_in_words;
+
+/// The true wall clock shows this time at the start of each run, in nanoseconds since 1970.
+pub const EPOCH_NS: u64 = EPOCH_US as u64 * 1_000;
 
 /// The application chooses a ticket for each thing that it waits for.
 pub type Ticket = u64;

@@ -5,7 +5,7 @@ use cartwheel_core::time::{Instant, Now, WallTime};
 const PPB: i64 = 1_000_000_000;
 
 /// The wall-clock time at which every simulation begins: 2026-01-01T00:00:00Z.
-const EPOCH_US: i64 = 1_767_225_600_000_000;
+pub const EPOCH_US: i64 = 1_767_225_600_000_000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Clock {

@@ -1,0 +1,30 @@
+//! Hands out the seeds of a search, the lowest first. All seeds below the lowest failing one are run, so the result does not depend on
+//! the number of threads and workers.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+pub struct Seeds {
+    fresh: Range<u64>,
+    returned: BTreeSet<u64>,
+    pub failing: Option<u64>,
+}
+
+impl Seeds {
+    pub fn new(fresh: Range<u64>) -> Self {
+        Self { fresh, returned: BTreeSet::new(), failing: None }
+    }
+
+    pub fn take(&mut self) -> Option<u64> {
+        let seed = self.returned.pop_first().or_else(|| self.fresh.next())?;
+        self.failing.is_none_or(|failing| seed < failing).then_some(seed)
+    }
+
+    pub fn put_back(&mut self, seed: u64) {
+        self.returned.insert(seed);
+    }
+
+    pub fn fail(&mut self, seed: u64) {
+        self.failing = Some(self.failing.map_or(seed, |failing| failing.min(seed)));
+    }
+}
