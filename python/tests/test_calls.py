@@ -5,6 +5,7 @@ import inspect
 import re
 import socket
 import uuid
+from functools import partial
 from pathlib import Path
 from unittest import mock
 
@@ -105,7 +106,7 @@ def test_a_deleted_key_is_not_modified_until_its_next_write(client, key):
 
 
 def test_mistakes_get_their_own_errors(client, key):
-    for call in [client.keys, client.props]:
+    for call in [client.keys, client.props, partial(client.set_props, props={"r": 1})]:
         with pytest.raises(cartwheel.NoSuchType):
             call("b", bucket_type="unknown")
     with pytest.raises(cartwheel.Refused, match="create a bucket type"):

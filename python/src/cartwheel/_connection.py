@@ -64,7 +64,9 @@ class Connection:
         """This is set only while the connection is exactly between two exchanges."""
 
     def __del__(self) -> None:
-        self._socket.close()
+        # An interrupt may have cut `__init__` short.
+        with contextlib.suppress(AttributeError):
+            self._socket.close()
 
     def is_usable(self) -> bool:
         """After a fork, the socket is the parent's. If it is readable, the node has closed it."""

@@ -48,7 +48,7 @@ def effects(kind: str, change: Any, place: Place = ()) -> Iterator[Effect]:
         return
     for verb, what in change.items():
         if verb != "update":
-            for name in what if isinstance(what, list | tuple) else [what]:
+            for name in what if isinstance(what, (list, tuple)) else [what]:
                 if isinstance(name, str):
                     yield "remove" if verb in ("remove", "remove_all") else "add", (*place, name)
         elif kind == "set":

@@ -21,6 +21,7 @@ Term = int | str | bytes
 HEADERS_MAX = 81
 HEADER_BYTES_MAX = 65_000
 
+_BYTES = (bytes, bytearray, memoryview)
 _META = "x-riak-meta-"
 _INDEX = "x-riak-index-"
 _NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
@@ -49,7 +50,7 @@ class Content:
         """Takes bytes as they are, a string as UTF-8, and anything else as JSON."""
         if isinstance(value, Content):
             return value
-        if isinstance(value, bytes | bytearray | memoryview):
+        if isinstance(value, _BYTES):
             return cls(bytes(value))
         return cls(value.encode(), "text/plain; charset=utf-8") if isinstance(value, str) else cls.json(value)
 
@@ -108,7 +109,7 @@ def _from_json(content: Content) -> Any:
 
 
 def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
-    if not isinstance(content.value, bytes | bytearray):
+    if not isinstance(content.value, _BYTES):
         raise TypeError("the value of a Content must be bytes; use Content.of or Content.json for anything else")
     headers = {"Content-Type": header_value(content.content_type)}
     for name, value in content.meta.items():
@@ -132,6 +133,8 @@ def headers_of(content: Content, context: str | None = None) -> dict[str, str]:
 
 
 def header_value(value: str | bytes) -> str:
+    if isinstance(value, str) and value.isascii() and value.isprintable() and value == value.strip():
+        return value
     if not isinstance(value, str | bytes):
         raise TypeError(f"{value!r}: a context, a content type and a value of metadata must be strings")
     text = (value.encode(errors="surrogateescape") if isinstance(value, str) else value).decode("latin-1")
@@ -156,8 +159,9 @@ def object_of(response: Response) -> Object:
     if response.status == 404:
         return Object([], context, homes_of(response))
     expect(context and response.status in (200, 300))
-    parts = _parts_of(response) if response.status == 300 else [(response.headers, response.body)]
-    contents = [_content_of(headers, body) for headers, body in parts if "x-riak-deleted" not in headers]
+    if response.status == 200:
+        return Object([_content_of(response.headers, response.body)], context, homes_of(response))
+    contents = [_content_of(headers, body) for headers, body in _parts_of(response) if "x-riak-deleted" not in headers]
     return Object(contents, context, homes_of(response))
 
 

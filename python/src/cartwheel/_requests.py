@@ -20,6 +20,7 @@ TIMEOUT_MS_MAX = 2**31
 ESCAPED_NAMES = "names=escaped"
 """A node then writes bytes that are not UTF-8 as surrogates, which `segment` turns into the same bytes again."""
 
+_ID = re.compile("[0-9a-fA-F]{32}")
 _NUMBERED = "a77e3b"
 """The id of a numbered write has 18 random digits, then these, and then 8 of a checksum of the write."""
 
@@ -39,6 +40,7 @@ def buckets_path(bucket_type: Name | None) -> str:
     return "/buckets" if bucket_type is None else f"/types/{segment(bucket_type)}/buckets"
 
 
+@lru_cache(maxsize=256)
 def bucket_path(bucket_type: Name | None, bucket: Name) -> str:
     return f"{buckets_path(bucket_type)}/{segment(bucket)}"
 
@@ -75,21 +77,19 @@ def query_of(options: Options, allowed: frozenset[str] | None = None, more: str 
         return more and f"?{more}"
     if allowed is not None:
         _check_names(options, allowed)
-    texts = {
-        name: round(min(max(value * 1000, 1), TIMEOUT_MS_MAX))
-        if name == "timeout"
-        else str(value).lower()
-        if isinstance(value, bool)
-        else value
-        for name, value in options.items()
-        if value is not None
-    }
-    query = f"{urlencode(texts, quote_via=quote)}&{more}".strip("&")
-    return query and f"?{query}"
+    query = "".join([_parameter(name, value) for name, value in options.items() if value is not None]) + more
+    return query and f"?{query.removesuffix('&')}"
+
+
+@lru_cache(maxsize=256, typed=True)
+def _parameter(name: str, value: Any) -> str:
+    if name == "timeout":
+        value = round(min(max(value * 1000, 1), TIMEOUT_MS_MAX))
+    return urlencode({name: str(value).lower() if isinstance(value, bool) else value}, quote_via=quote) + "&"
 
 
 def name_write(call: Call, request: Request, request_id: str | None) -> str:
-    if request_id is not None and not re.fullmatch("[0-9a-fA-F]{32}", request_id):
+    if request_id is not None and not _ID.fullmatch(request_id):
         raise ValueError(f"request_id {request_id!r}; allowed: 32 hexadecimal digits, as from `new_request_id`")
     request.headers["X-Cartwheel-Request-Id"] = request_id = request_id or new_request_id(call)
     return request_id
@@ -103,7 +103,7 @@ def name_object_write(call: Call, request: Request, request_id: str | None) -> K
     """
     kind: Kind = "write"
     if request_id is None:
-        request_id, kind = f"{call.world.random_bits(72):018x}{_NUMBERED}{0:08x}", "numbered write"
+        request_id, kind = f"{call.world.random_bits(72):018x}{_NUMBERED}00000000", "numbered write"
     if len(request_id) == 32 and request_id[18:24].lower() == _NUMBERED:
         head = zlib.crc32(ascii(sorted(request.headers.items())).encode())
         request_id = f"{request_id[:24]}{zlib.crc32(request.body, head):08x}"

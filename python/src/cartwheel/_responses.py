@@ -114,7 +114,8 @@ def _class_of(status: int, body: str) -> type[errors.Error] | None:
 
 def _error_of(request: Request, response: Response) -> errors.Error:
     status, body = response.status, response.body.decode(errors="replace").strip()
-    if status == 404 and request.path.startswith("/types/") and "mochiweb+webmachine" in body:
+    is_unknown = (status == 404 and "mochiweb+webmachine" in body) or (status, body) == (400, '"no_type"')
+    if is_unknown and request.path.startswith("/types/"):
         return errors.NoSuchType(f"Unknown bucket type: {unquote_plus(request.path.split('/')[2])}")
     error, details = _class_of(status, body), response.headers.get("x-cartwheel-error")
     if error is None:
