@@ -79,7 +79,9 @@ class Call:
             index = index if is_pinned else self._nodes.choose(avoid=index)
             self._ping_failed_nodes(but=index)
             timeout, connect_timeout = self._patience(attempt, silences)
-            timed = Request(*request[:4], self._deadline, connect_timeout)
+            timed = Request(
+                request.method, request.path, request.headers, request.body, self._deadline, connect_timeout
+            )
             response = None
             try:
                 response = await self._exchange(index, timed, min(timeout, seconds_left))

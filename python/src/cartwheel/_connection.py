@@ -136,7 +136,7 @@ class Connection:
 
 
 def _response_of(head: h11.Response, body: bytes) -> Response:
-    headers = merged((name.lower(), value) for name, value in head.headers.raw_items())
+    headers = merged([(name.decode(), value.decode("latin-1")) for name, value in head.headers.raw_items()])
     if head.status_code == 200 and "content-length" not in headers and "transfer-encoding" not in headers:
         raise ConnectionError("the response has no length, so a part of it may be missing")
     return Response(head.status_code, headers, body)

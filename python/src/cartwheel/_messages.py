@@ -1,6 +1,5 @@
 """Defines the requests and responses that pass between a client and its world."""
 
-from collections.abc import Iterable
 from typing import NamedTuple
 
 CONNECT_TIMEOUT = 2.0
@@ -27,10 +26,10 @@ class Response(NamedTuple):
 PING = Request("GET", "/ping", {})
 
 
-def merged(fields: Iterable[tuple[bytes, bytes]]) -> dict[str, str]:
+def merged(fields: list[tuple[str, str]]) -> dict[str, str]:
     """Joins the values of a repeated header with commas, as HTTP defines it."""
     headers: dict[str, str] = {}
-    for raw_name, raw_value in fields:
-        name, value = raw_name.decode("latin-1"), raw_value.decode("latin-1")
+    for spelling, value in fields:
+        name = spelling.lower()
         headers[name] = f"{headers[name]}, {value}" if name in headers else value
     return headers

@@ -26,7 +26,8 @@ _META = "x-riak-meta-"
 _INDEX = "x-riak-index-"
 _NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
-_PART_HEADER = re.compile(rb"\r\n((?i:content-|x-)[^:]*):([^\r]*)")
+# Of a sibling's headers, only `Content-*` and `X-*` matter.
+_PART_HEADER = re.compile(r"\r\n([CcXx][^:]*):[ \t]*+((?:[^\r]*[^\r \t])?)")
 _CHARSET = re.compile(r';\s*charset="?([\w.:-]+)', re.IGNORECASE)
 
 
@@ -172,7 +173,7 @@ def _parts_of(response: Response) -> list[tuple[dict[str, str], bytes]]:
     parts = []
     for text in texts:
         head, body = text.split(b"\r\n\r\n", 1)
-        parts.append((merged([(name.lower(), value.strip()) for name, value in _PART_HEADER.findall(head)]), body))
+        parts.append((merged(_PART_HEADER.findall(head.decode("latin-1"))), body))
     return parts
 
 

@@ -1,6 +1,6 @@
 """Describes the calls for objects, listings and properties, sans-IO. Each is a method of both clients."""
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeVar, cast
 
@@ -127,7 +127,7 @@ async def update(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[bytes]], Awaitable[T] | T],
+    merge: Callable[[list[bytes]], Coroutine[Any, Any, T] | T],
     *,
     bucket_type: Name | None = None,
     **options: Any,
@@ -147,7 +147,7 @@ async def update_json(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[Any]], Awaitable[T] | T],
+    merge: Callable[[list[Any]], Coroutine[Any, Any, T] | T],
     *,
     bucket_type: Name | None = None,
     **options: Any,
