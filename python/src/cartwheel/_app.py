@@ -1,11 +1,13 @@
 """Defines an application for the simulator: its visits, and what each of them gets."""
 
+import gc
 import inspect
 import random
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from functools import cached_property
 from typing import Any, ClassVar, Protocol, TypeVar
 
+from ._async_client import AsyncClient
 from ._client import Client
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -18,6 +20,8 @@ class Stage(Protocol):
 
     def note(self, text: str) -> None: ...
 
+    def async_twin(self, client: Client) -> AsyncClient: ...
+
 
 class Visit:
     """One visit of one client."""
@@ -28,6 +32,11 @@ class Visit:
         """It has the methods of a real client, and its retries."""
         self.id = id
         """No other visit of the run has this number. It is 0 in `setup` and in `check`."""
+
+    @property
+    def async_client(self) -> AsyncClient:
+        """It works like `client`, for async visits."""
+        return self._stage.async_twin(self.client)
 
     @cached_property
     def random(self) -> random.Random:
@@ -52,8 +61,8 @@ class App:
     """Derive a class from this one, and mark its visits with `@visit`. Each run gets a new instance.
 
     Each client of the scenario makes one visit after the other, and draws each at random. Only one visit runs at a
-    time, until it waits for the cluster. An `Error` of the client that a visit does not catch ends that visit, and is
-    counted. `Siblings` and any other exception fail the run.
+    time, until it waits. An `Error` of the client that a visit does not catch ends that visit, and is counted.
+    `Siblings`, an invalid request and any other exception fail the run. Visits, `setup` and `check` may be `async`.
     """
 
     bucket_types: ClassVar[Mapping[str, Mapping[str, Any]]] = {}
@@ -62,10 +71,13 @@ class App:
     client_options: ClassVar[Mapping[str, Any]] = {}
     """The timeouts and retries that the application has in production, as `Client` takes them."""
 
-    def setup(self, v: Visit) -> None:
+    allow_invalid_requests: ClassVar[bool] = False
+    """If this is set, a request that nodes refuse as invalid only raises its error, and does not fail the run."""
+
+    def setup(self, v: Visit) -> Awaitable[None] | None:
         """Runs once before all visits."""
 
-    def check(self, v: Visit) -> None:
+    def check(self, v: Visit) -> Awaitable[None] | None:
         """Runs once after all faults have ended and all copies agree. An `Error` fails the run too."""
 
 
@@ -75,18 +87,28 @@ def visit(method: F) -> F:
     return method
 
 
+def _is_visit(member: Any, depth: int = 4) -> bool:
+    """A decorator that does not use `functools.wraps` hides the mark, but has the visit in its closure."""
+    member = member.__func__ if isinstance(member, staticmethod | classmethod) else member
+    if not inspect.isfunction(member):
+        return getattr(member, "_is_visit", False) is True
+    inner = filter(inspect.isfunction, gc.get_referents(*member.__closure__ or ()))
+    return hasattr(member, "_is_visit") or (depth > 0 and any(_is_visit(it, depth - 1) for it in inner))
+
+
 def definition_of(app: type[App]) -> dict[str, Any]:
     if not (isinstance(app, type) and issubclass(app, App)):
         raise TypeError(f"{app!r}; allowed: a class that is derived from cartwheel.App, and no instance of it")
     members = [member for base in reversed(app.__mro__) for member in vars(base).items()]
-    visits = list(dict.fromkeys(name for name, member in members if getattr(member, "_is_visit", False)))
+    visits = list(dict.fromkeys(name for name, member in members if _is_visit(member)))
     for name in [*visits, "setup", "check"]:
         method = getattr(app, name)
-        if inspect.iscoroutinefunction(method) or inspect.isgeneratorfunction(method):
-            raise TypeError(f"{app.__name__}.{name} would never run; allowed: a plain method, without async or yield")
+        if inspect.isasyncgenfunction(method) or inspect.isgeneratorfunction(method):
+            raise TypeError(f"{app.__name__}.{name} would never run; allowed: a method without yield")
     return {
         "visits": visits,
         "has_setup": app.setup is not App.setup,
         "has_check": app.check is not App.check,
+        "allows_invalid_requests": bool(app.allow_invalid_requests),
         "bucket_types": [[name, dict(props)] for name, props in app.bucket_types.items()],
     }

@@ -1,0 +1,100 @@
+"""Notices work of a visit that would escape the simulation, or would never be done."""
+
+import gc
+import multiprocessing.process
+import queue
+import socket
+import sys
+import threading
+import warnings
+from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
+
+from .._world import OUTSIDE_A_VISIT
+from . import places
+from .patches import Patches, Real
+from .scheduler import HERE
+
+if TYPE_CHECKING:
+    from .run import Run
+
+REAL_CONNECTION = (
+    "it opens a real connection or starts a process. Use a client of cartwheel for the store, and replace other "
+    "services by fakes in the test"
+)
+OUTSIDER = (
+    "a thread that the run has not started uses the client for a visit. Start the thread, or enter the test client of "
+    "your framework, in `setup` or in a visit"
+)
+_NO_CONTEXT = "it uses a client in an empty `contextvars.Context`. Use `contextvars.copy_context()`"
+
+_fed_by: "WeakKeyDictionary[object, list[str]]" = WeakKeyDictionary()
+"""Has the queues that a visit has put something into, and the real threads that have read such a queue."""
+_collectors: set[int] = set()
+
+
+def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) -> Any:
+    if connection.type == socket.SOCK_STREAM and connection.family != socket.AF_UNIX:
+        connection.close()
+        run.refuse(REAL_CONNECTION)
+    return real(connection, address)
+
+
+def _resolve(run: "Run", real: Real, host: Any, port: Any, family: int = 0, type: int = 0, *more: int, **named: int) -> Any:
+    if type == socket.SOCK_STREAM:
+        run.refuse(REAL_CONNECTION)
+    return real(host, port, family, type, *more, **named)
+
+
+def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) -> Any:
+    _fed_by[jobs] = run.escapes
+    return real(jobs, *arguments, **options)
+
+
+def _taking(real: Real) -> Real:
+    def take(jobs: object, *arguments: Any, **options: Any) -> Any:
+        job = real(jobs, *arguments, **options)
+        if HERE.run is None and jobs in _fed_by:
+            _fed_by[threading.current_thread()] = _fed_by[jobs]
+        return job
+
+    return take
+
+
+def _before_real_request() -> None:
+    if HERE.run:
+        HERE.run.refuse(_NO_CONTEXT)
+    if (escapes := _fed_by.get(threading.current_thread())) is not None:
+        escapes.append(places.place(places.stack(sys._getframe())))
+        raise RuntimeError(OUTSIDER)
+
+
+def _on_collection(phase: str, _: object) -> None:
+    (_collectors.add if phase == "start" else _collectors.discard)(threading.get_ident())
+
+
+def _on_dropped_coroutine(run: "Run", real: Real, coroutine: Any) -> None:
+    """What the garbage collector finds may come from another visit, or another test."""
+    if threading.get_ident() not in _collectors and not run.visit.dropped_coroutine:
+        message = f"`{coroutine.__qualname__}` was never awaited, so it has not run. Put `await` before the call"
+        run.visit.dropped_coroutine = {"place": run.place(), "message": message}
+
+
+def install(patches: Patches) -> None:
+    for name in ("connect", "connect_ex"):
+        patches.attribute(socket.socket, name, _connect)
+    patches.attribute(socket, "getaddrinfo", _resolve)
+    patches.attribute(multiprocessing.process.BaseProcess, "start", lambda run, *_: run.refuse(REAL_CONNECTION))
+    for kind in (queue.Queue, queue.LifoQueue, queue.PriorityQueue):
+        patches.attribute(kind, "_put", _put)
+        patches.set(kind, "_get", _taking(kind._get))
+    for name in ("put", "put_nowait"):
+        patches.attribute(queue.SimpleQueue, name, _put)
+    patches.set(queue.SimpleQueue, "get", _taking(queue.SimpleQueue.get))
+    patches.attribute(warnings, "_warn_unawaited_coroutine", _on_dropped_coroutine)
+    gc.callbacks.append(_on_collection)
+    patches.callback(gc.callbacks.remove, _on_collection)
+
+
+# The guard stays after a campaign, because a thread may still have jobs of its visits then.
+OUTSIDE_A_VISIT.append(_before_real_request)

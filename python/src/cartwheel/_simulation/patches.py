@@ -1,0 +1,89 @@
+"""Replaces functions of the standard library for the threads of a run. All other threads get the real function.
+
+After `from time import sleep`, or with `default_factory=time.monotonic`, an application holds the built-in function
+itself, so a new attribute of the module would not reach it. This module changes the function object in place, as
+time-machine does. That library covers only the wall clock.
+"""
+
+import ctypes
+import functools
+import gc
+from collections.abc import Callable
+from contextlib import ExitStack
+from types import BuiltinFunctionType, ModuleType
+from typing import Any
+
+from .scheduler import HERE
+
+Real = Callable[..., Any]
+Replacement = Callable[..., Any]
+"""It takes the run, the real function, and the arguments."""
+
+_MISSING = object()
+_METH_VARARGS_AND_KEYWORDS = 3
+_POINTER = ctypes.c_void_p
+_Fields = _POINTER * 5
+"""CPython's `PyCFunctionObject` has `m_ml`, `m_self`, `m_module`, `m_weakreflist` and `vectorcall`."""
+_new_builtin = ctypes.PYFUNCTYPE(ctypes.py_object, *[_POINTER] * 3)(("PyCFunction_NewEx", ctypes.pythonapi))
+
+
+class _MethodDef(ctypes.Structure):
+    _fields_ = (("name", ctypes.c_char_p), ("call", _POINTER), ("flags", ctypes.c_int), ("doc", ctypes.c_char_p))
+
+
+class Patches(ExitStack):
+    """Closing it restores everything."""
+
+    def attribute(self, owner: Any, name: str, replacement: Replacement) -> None:
+        self.set(owner, name, _switch(getattr(owner, name), replacement))
+
+    def set(self, owner: Any, name: str, value: object) -> None:
+        self.callback(_store, owner, name, vars(owner).get(name, _MISSING))
+        _store(owner, name, value)
+
+    def builtin(self, function: Real, replacement: Replacement) -> None:
+        """A mock that the test has put in place of the function stays as it is."""
+        if type(function) is not BuiltinFunctionType:
+            return
+        fields = _Fields.from_address(id(function) + object.__basicsize__)
+        size = BuiltinFunctionType.__basicsize__ - object.__basicsize__
+        if size != ctypes.sizeof(fields) or fields[1] != id(function.__self__):
+            raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.14")
+        call = ctypes.cast(ctypes.pythonapi.PyObject_Call, _POINTER)
+        definition = _MethodDef(function.__name__.encode(), call, _METH_VARARGS_AND_KEYWORDS)
+        switch = staticmethod(_switch(_new_builtin(*fields[:3]), replacement))
+        # The function becomes `PyObject_Call(target, arguments, options)`. `pickle` needs a module as the target.
+        target = type("Target", (ModuleType,), {"__call__": switch, "definition": definition})("cartwheel")
+        # The target is never freed, because another thread may still be in the call when the patch ends.
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(target))
+        self.callback(_point, fields, fields[0], fields[1], fields[4])
+        _point(fields, ctypes.addressof(definition), id(target), None)
+
+
+def _point(fields: Any, definition: int, target: int, vectorcall: int | None) -> None:
+    """One assignment changes all fields, so no other thread sees half of the change."""
+    fields[:] = definition, target, fields[2], fields[3], vectorcall
+
+
+def _switch(real: Real, replacement: Replacement) -> Real:
+    @functools.wraps(real)
+    def switch(*arguments: Any, **options: Any) -> Any:
+        run = HERE.run
+        return real(*arguments, **options) if run is None else replacement(run, real, *arguments, **options)
+
+    return switch
+
+
+def _store(owner: Any, name: str, value: object) -> None:
+    """Unlike `setattr`, this also changes built-in types."""
+    is_type = isinstance(owner, type)
+    members = gc.get_referents(vars(owner))[0] if is_type else vars(owner)
+    # The interpreter's caches borrow the former value until they are told.
+    former = members.get(name)
+    if value is _MISSING:
+        del members[name]
+    else:
+        members[name] = value
+    if is_type:
+        ctypes.pythonapi.PyType_Modified(ctypes.py_object(owner))
+    del former

@@ -1,0 +1,54 @@
+"""Finds the line of the application that a message should name, and not one in a library that it has called."""
+
+import linecache
+import os
+import traceback
+from collections.abc import Iterable, Iterator
+from types import FrameType
+from typing import Any
+
+Frames = Iterable[tuple[FrameType, int]]
+"""Each frame comes with its line. The innermost one is the last."""
+
+_RUNTIME = (os.path.dirname(os.path.dirname(__file__)) + os.sep, "<frozen ")
+_LIBRARIES = (*_RUNTIME, os.path.dirname(os.__file__) + os.sep)
+
+
+def is_own(file: str) -> bool:
+    return not (file.startswith(_LIBRARIES) or _is_installed(file))
+
+
+def _is_installed(file: str) -> bool:
+    return ("site-packages" in file or "dist-packages" in file) and not file.startswith(_RUNTIME)
+
+
+def stack(frame: FrameType | None) -> Frames:
+    return list(traceback.walk_stack(frame))[::-1] if frame else []
+
+
+def awaited(coroutine: Any) -> Iterator[tuple[FrameType, int]]:
+    while frame := getattr(coroutine, "cr_frame", None):
+        yield frame, frame.f_lineno
+        coroutine = coroutine.cr_await
+
+
+def _last_own(frames: Frames) -> tuple[str, int]:
+    lines = [(frame.f_code.co_filename, line) for frame, line in frames]
+    return max(reversed(lines), key=lambda it: (is_own(it[0]), _is_installed(it[0])), default=("?", 0))
+
+
+def place(frames: Frames) -> str:
+    file, line = _last_own(frames)
+    return text(f"{file.removeprefix(os.getcwd() + os.sep)}:{line}")
+
+
+def mistake(exception: BaseException) -> dict[str, str]:
+    frames = list(traceback.walk_tb(exception.__traceback__))
+    what = str(exception) or linecache.getline(*_last_own(frames)).strip()
+    message = what if type(exception) is AssertionError else f"{type(exception).__name__}: {what}"
+    return {"place": place(frames), "message": text(message)}
+
+
+def text(value: object) -> str:
+    """JSON cannot carry half of a surrogate pair."""
+    return str(value).encode(errors="backslashreplace").decode()

@@ -1,0 +1,89 @@
+"""Tells whether a run has changed anything that outlives it, and that the code of the application can reach."""
+
+import gc
+import io
+import itertools
+import logging
+import sys
+import threading
+import weakref
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from types import CodeType, FrameType, FunctionType, ModuleType
+from typing import Any
+
+from .. import AsyncClient, Client, Counter, Hll, Map, Set, Visit
+from .places import is_own
+
+_OBJECTS_MAX = 200_000
+_PLAIN = {str, bytes, int, float, bool, type(None)}
+_OPAQUE = (Client, AsyncClient, Counter, Hll, Map, Set, Visit, logging.Logger, threading.local, weakref.ref, FrameType)
+
+
+def fingerprint(app: type) -> int | None:
+    """Returns nothing if there are too many objects to look at."""
+    package = app.__module__.partition(".")[0]
+    todo: list[Any] = [app, *(it for it in (sys.stdout, sys.stderr) if hasattr(it, "getvalue"))]
+    seen: dict[int, object] = {}
+    facts: list[object] = []
+    while todo:
+        if len(facts) > _OBJECTS_MAX:
+            return None
+        value = todo.pop()
+        if type(value) in _PLAIN:
+            facts.append(repr(value) if type(value) is float or value == -1 else value)
+        elif id(value) not in seen and not issubclass(type(value), _OPAQUE):
+            seen[id(value)] = value
+            parts = list(_parts(value, package))
+            facts.append((id(type(value)), len(parts)))
+            todo += parts
+    return hash(tuple(facts))
+
+
+def _parts(value: Any, package: str) -> Iterable[object]:
+    """The classes and modules of libraries have caches, and no facts of a test."""
+    kind = type(value)
+    if kind is dict:
+        return itertools.chain.from_iterable(value.copy().items())
+    if kind in (list, tuple, set, frozenset):
+        return list(value)
+    if kind is FunctionType:
+        if not _is_of_application(value.__globals__, package):
+            return value.__closure__ or ()
+        used = map(value.__globals__.get, _names(value.__code__))
+        return [value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value), *used]
+    if issubclass(kind, ModuleType):
+        return _members(value) if _is_of_application(vars(value), package) else ()
+    if issubclass(kind, type):
+        module = sys.modules.get(value.__module__)
+        is_of_library = module and not _is_of_application(vars(module), package)
+        return () if is_of_library else [*_members(value), *value.__bases__]
+    return [*gc.get_referents(value), _native_state(value)]
+
+
+def _is_of_application(module: dict[str, Any], package: str) -> bool:
+    name = str(module.get("__name__")).partition(".")[0]
+    return name == package or (name not in sys.stdlib_module_names and is_own(module.get("__file__") or ""))
+
+
+def _members(namespace: object) -> list[object]:
+    return [member for name, member in vars(namespace).copy().items() if name[:2] != "__" or type(member) is FunctionType]
+
+
+def _names(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield from _names(constant)
+
+
+def _native_state(value: Any) -> object:
+    """Some objects have state that the garbage collector does not see."""
+    kind = type(value)
+    with suppress(Exception):
+        if issubclass(kind, io.IOBase):
+            return value.tell()
+        if kind.__module__ in ("itertools", "datetime", "decimal"):
+            return repr(value)
+        return value.total_changes if kind.__module__ == "sqlite3" else memoryview(value).tobytes()
+    return None

@@ -1,0 +1,52 @@
+"""Notices a thread that keeps its turn, because it is blocked or computes without an end.
+
+It counts its own ticks and the CPU time, and reads no clock. So a machine that is slow or suspended raises no alarm.
+"""
+
+import sys
+import time
+
+from . import places
+from .run import Run
+
+TICK_SECONDS = 0.05
+_BUSY_SECONDS_MIN = 0.001
+_COMPUTING_FACTOR = 3
+_DEBUGGERS = ("bdb", "pdb", "pydevd", "_pydevd")
+
+
+class Watchdog:
+    def __init__(self, run: Run, blocked_seconds: float) -> None:
+        self._run, self._limit = run, blocked_seconds
+        self._lines, self._cpu = -1, _cpu_of_others()
+        self._idle = self._busy = 0.0
+
+    def tick(self) -> None:
+        scheduler, cpu = self._run.scheduler, _cpu_of_others()
+        used, self._cpu, thread = cpu - self._cpu, cpu, scheduler.working
+        if thread is None or scheduler.lines != self._lines:
+            self._lines, self._idle, self._busy = scheduler.lines, 0.0, 0.0
+            return
+        self._busy += used
+        self._idle += TICK_SECONDS if used < _BUSY_SECONDS_MIN else 0
+        if self._idle > self._limit:
+            why = (
+                f"it has been blocked for {self._limit:g} s by something that is not simulated, such as a socket, a "
+                "native library, or a thread or event loop from outside the run. Create that in `setup`, or replace it "
+                "by a fake"
+            )
+        elif self._busy > _COMPUTING_FACTOR * self._limit:
+            why = (
+                f"it has computed for {_COMPUTING_FACTOR * self._limit:g} s without a request or a sleep, and no other "
+                "visit runs meanwhile. If it waits in a loop, put a `sleep` into that"
+            )
+        else:
+            return
+        frames = places.stack(sys._current_frames().get(thread.real.ident or 0))
+        if not any(frame.f_globals.get("__name__", "").startswith(_DEBUGGERS) for frame, _ in frames):
+            raise self._run.refusal(places.place(frames), f"{why}. If it needs this time, raise `blocked_seconds`")
+        self._lines = -1
+
+
+def _cpu_of_others() -> float:
+    return time.process_time() - time.thread_time()

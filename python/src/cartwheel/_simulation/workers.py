@@ -1,0 +1,122 @@
+"""Spreads the seeds over forked processes, which thus have the application wherever it was defined.
+
+A test may gather facts in a class attribute or a closure, and would miss those of other processes. So a worker whose
+run has changed such state ends before it confirms the run, as it does after any other trouble. The simulator then
+gives the seed to another process, and in the end to that of the test.
+"""
+
+import os
+import signal
+import sys
+import threading
+import warnings
+from contextlib import ExitStack, suppress
+from dataclasses import replace
+from typing import IO, NoReturn
+
+from .session import Session
+from .shared_state import fingerprint
+
+_cores_lock = threading.Lock()
+"""One campaign at a time has workers, because they would inherit the pipes of another and keep them open."""
+
+
+def cores() -> int:
+    count = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    return max(count // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)), 1)
+
+
+class Workers(ExitStack):
+    """No worker outlives the `with` block."""
+
+    def __init__(self, *, watches_state: bool) -> None:
+        super().__init__()
+        self._watches_state = watches_state
+        self._pipes: list[tuple[IO[bytes], IO[bytes]]] = []
+        self._ends_of_simulator = self.enter_context(ExitStack())
+        self._runs = 0
+        self._state: int | None = None
+
+    def open_pipes(self, count: int) -> list[tuple[int, int]]:
+        """Returns the descriptors from which the simulator reads, and to which it writes."""
+        if count < 1 or not _cores_lock.acquire(blocking=False):
+            return []
+        self.callback(_cores_lock.release)
+        descriptors = []
+        for _ in range(count):
+            (from_worker, output), (input, to_worker) = os.pipe(), os.pipe()
+            self._pipes.append((self.enter_context(os.fdopen(output, "wb")), self.enter_context(os.fdopen(input, "rb"))))
+            descriptors.append((from_worker, to_worker))
+            for descriptor in descriptors[-1]:
+                self._ends_of_simulator.callback(os.close, descriptor)
+        return descriptors
+
+    def after_run(self, session: Session) -> None:
+        """The first seed runs twice. Its first run fills the caches, and its second shows what each run changes."""
+        self._runs += 1
+        if not self._pipes:
+            return
+        if self._runs == 1:
+            self._has_changed_state(session)
+            return
+        self._ends_of_simulator.close()
+        may_fork = not session.exceptions
+        if may_fork and self._has_changed_state(session):
+            may_fork = False
+            print(
+                f"{session.app.__name__}: the seeds run on one core, because runs may change state outside of `self`. "
+                "If the test does not read that state afterwards, pass `workers` to `fuzz`.",
+                file=sys.stderr,
+            )
+        while self._pipes:
+            output, input = self._pipes.pop()
+            with output, input, suppress(OSError):
+                if may_fork:
+                    self._fork(session, output, input)
+
+    def _has_changed_state(self, session: Session) -> bool:
+        before, self._state = self._state, fingerprint(session.app) if self._watches_state else 0
+        return self._state is None or self._state != before
+
+    def _fork(self, session: Session, output: IO[bytes], input: IO[bytes]) -> None:
+        _flush()
+        # Ctrl-C must wait until the parent knows its child, and the child can no longer return into the test.
+        mask = signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT})
+        try:
+            # A lock that another thread holds now blocks the worker, which then gives up.
+            with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+                child = os.fork()
+            if not child:
+                self._work(session, output, input)
+            self.callback(_kill, child)
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+
+    def _work(self, parent: Session, output: IO[bytes], input: IO[bytes]) -> NoReturn:
+        def after_run() -> None:
+            # The test's own process repeats a run that has failed, since the fork may be its cause.
+            if session.exceptions or self._has_changed_state(session):
+                os._exit(0)
+            _flush()
+
+        try:
+            for pipes in [(parent.output, parent.input), *self._pipes]:
+                for pipe in pipes:
+                    pipe.close()
+            session = replace(parent, output=output, input=input)
+            self._has_changed_state(session)
+            session.serve(session.read(), after_run)
+        finally:
+            os._exit(0)
+
+
+def _flush() -> None:
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(AttributeError, OSError, ValueError):
+            stream.flush()
+
+
+def _kill(child: int) -> None:
+    with suppress(ProcessLookupError, ChildProcessError):
+        os.kill(child, signal.SIGKILL)
+        os.waitpid(child, 0)
