@@ -3,9 +3,11 @@ import itertools
 import json
 import os
 import random
+import runpy
 import signal
 import socket
 import subprocess
+import sys
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -88,5 +90,29 @@ def expect_story(tmp_path):
         print(caught.value)
         assert "The fault is in the application" in str(caught.value)
         assert 1 <= caught.value.visits <= 6
+        return caught.value
 
     return expect
+
+
+@pytest.fixture
+def expect_replay():
+    """Another process must repeat the failure from its file."""
+
+    def expect(app, failure):
+        program = f"import cartwheel, {app.__module__} as test; cartwheel.fuzz(test.{app.__name__})"
+        paths = os.pathsep.join(sys.path)
+        environment = {**os.environ, "CARTWHEEL_REPLAY": failure.file, "PYTHONPATH": paths}
+        story = subprocess.run(
+            [sys.executable, "-c", program], env=environment, capture_output=True, text=True, check=False
+        ).stderr
+        assert "with the same digest" in story and failure.trace_digest in story
+
+    return expect
+
+
+@pytest.fixture
+def deployed(cluster, monkeypatch):
+    """Loads a module anew with the addresses of real nodes, and returns its `app`."""
+    monkeypatch.setenv("CARTWHEEL_NODES", ",".join(cluster.nodes))
+    return lambda module: runpy.run_module(module)["app"]

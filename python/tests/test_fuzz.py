@@ -1,11 +1,10 @@
 """Tests what `fuzz` tells about applications that misbehave."""
 
-import random
 import signal
+import ssl
 import subprocess
 import sys
 import threading
-import time
 
 import pytest
 
@@ -52,10 +51,10 @@ def test_a_failure_is_replayed_from_its_file_and_from_its_seed(failure, monkeypa
     assert threading.active_count() == 1
 
 
-@pytest.mark.parametrize("source", [time.time, random.random])
-def test_the_first_request_that_differs_is_named(source, failure):
-    story = str(failure(lambda v: (v.client.get("b", "k"), v.client.put("b", "k", source()))))
+def test_the_first_request_that_differs_is_named(failure):
+    story = str(failure(lambda v: (v.client.get("b", "k"), v.client.put("b", "k", ssl.RAND_bytes(8).hex()))))
     assert "not deterministic" in story and "first run:" in story and "go #1  writes" in story
+    assert "test_fuzz.py:" in story
 
 
 def test_the_time_and_the_random_numbers_of_a_visit_are_deterministic():
@@ -78,29 +77,32 @@ def test_a_visit_that_never_succeeds_does_not_pass(failure):
 
 
 def test_wrong_applications_and_scenarios_are_refused():
-    async def coroutine(self, v):
-        pass
+    def generator(self, v):
+        yield
 
     with pytest.raises(TypeError, match="would never run"):
-        cartwheel.fuzz(type("Async", (cartwheel.App,), {"go": cartwheel.visit(coroutine)}))
+        cartwheel.fuzz(type("Lazy", (cartwheel.App,), {"go": cartwheel.visit(generator)}))
     with pytest.raises(cartwheel.Failure, match="no visit"):
         cartwheel.fuzz(cartwheel.App)
     with pytest.raises(cartwheel.Failure, match="there is a built-in scenario shopping-cart"):
         cartwheel.fuzz(app_of(print), "shoping-cart")
 
 
-ENDLESS = """
-import cartwheel
+ENDLESS = f"""
+import cartwheel, os
+parent = os.getpid()
 class Busy(cartwheel.App):
     @cartwheel.visit
     def go(self, v):
         v.client.put("b", str(v.id), "x")
-        print("running", flush=True)
-cartwheel.fuzz(Busy, seeds=10**9)
+        if os.getpid() != parent:
+            print("running", flush=True)
+cartwheel.fuzz(Busy, {SMALL}, seeds=10**9, workers=2)
 """
 
 
 def test_ctrl_c_ends_a_campaign():
+    """The pipes end only when the simulator and the worker have ended too."""
     with subprocess.Popen([sys.executable, "-c", ENDLESS], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         process.stdout.readline()
         process.send_signal(signal.SIGINT)

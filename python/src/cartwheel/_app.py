@@ -7,8 +7,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import cached_property
 from typing import Any, ClassVar, Protocol, TypeVar
 
-from ._async_client import AsyncClient
-from ._client import Client
+from ._client import AsyncClient, Client
 
 F = TypeVar("F", bound=Callable[..., Any])
 

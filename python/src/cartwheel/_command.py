@@ -29,9 +29,13 @@ def binary() -> str:
 
 
 @contextmanager
-def started(arguments: Sequence[str], stderr: IO[bytes] | None = None, descriptors: Sequence[int] = ()) -> Iterator[subprocess.Popen[bytes]]:
+def started(
+    arguments: Sequence[str], stderr: IO[bytes] | None = None, descriptors: Sequence[int] = ()
+) -> Iterator[subprocess.Popen[bytes]]:
     """The process does not outlive the block, even after Ctrl-C."""
-    process = subprocess.Popen([binary(), *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, pass_fds=descriptors)
+    process = subprocess.Popen(
+        [binary(), *arguments], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, pass_fds=descriptors
+    )
     try:
         yield process
     finally:

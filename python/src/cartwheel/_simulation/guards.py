@@ -40,7 +40,9 @@ def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) ->
     return real(connection, address)
 
 
-def _resolve(run: "Run", real: Real, host: Any, port: Any, family: int = 0, type: int = 0, *more: int, **named: int) -> Any:
+def _resolve(
+    run: "Run", real: Real, host: Any, port: Any, family: int = 0, type: int = 0, *more: int, **named: int
+) -> Any:
     if type == socket.SOCK_STREAM:
         run.refuse(REAL_CONNECTION)
     return real(host, port, family, type, *more, **named)

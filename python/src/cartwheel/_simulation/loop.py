@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from . import clocks
 from .guards import REAL_CONNECTION
-from .patches import Patches, Real
+from .patches import Patches, Real, switch
 from .scheduler import HERE, SimulatedThread, Stopped, ns
 from .visits import VISIT
 
@@ -155,13 +155,13 @@ class Loop(asyncio.BaseEventLoop):
 
     def default_exception_handler(self, context: dict[str, Any]) -> None:
         """Only callbacks count here, because the garbage collector reports futures at no fixed time."""
-        if "handle" in context or "task" in context and "exception" in context:
+        if "handle" in context or ("task" in context and "exception" in context):
             self._run.fail(self._run.visit, context["exception"])
 
     def _refuse(self, *_: Any, **__: Any) -> NoReturn:
         self._run.refuse(REAL_CONNECTION)
 
-    getaddrinfo = sock_connect = sock_recv = sock_sendall = sock_accept = add_reader = add_writer = _refuse
+    getaddrinfo = sock_connect = sock_recv = sock_sendall = sock_accept = add_reader = add_writer = _refuse  # type: ignore[assignment]
     create_connection = create_unix_connection = create_server = create_datagram_endpoint = _refuse
     subprocess_exec = subprocess_shell = _refuse
 
@@ -209,17 +209,18 @@ class SharedLoop(Loop):
                 self._serve(self._callbacks, lambda: False)
         for task in self._tasks:
             with suppress(BaseException):
-                task.get_coro().close()  # type: ignore[union-attr]
+                task.get_coro().close()
 
 
-def _as_completed(run: "Run", real: Real, fs: Any, **options: Any) -> Any:
-    """The real function starts coroutines in the order of their addresses."""
-    return real([asyncio.ensure_future(it) for it in dict.fromkeys(fs)], **options)
+def _set(run: "Run", real: Real, members: Any = ()) -> Any:
+    """`as_completed` puts coroutines into a set, and would start them in the order of their addresses."""
+    members = list(members)
+    return dict.fromkeys(members) if any(map(asyncio.iscoroutine, members)) else real(members)
 
 
 def install(patches: Patches) -> None:
     for module in (asyncio, asyncio.events):
         patches.attribute(module, "new_event_loop", lambda run, real: Loop(run))
-    patches.attribute(asyncio, "as_completed", _as_completed)
+    patches.set(asyncio.tasks, "set", switch(set, _set))
     # A lock or a queue of a module would stay bound to the loop of the first run.
     patches.attribute(asyncio.mixins._LoopBoundMixin, "_get_loop", lambda *_: asyncio.get_running_loop())

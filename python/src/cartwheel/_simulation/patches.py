@@ -35,7 +35,7 @@ class Patches(ExitStack):
     """Closing it restores everything."""
 
     def attribute(self, owner: Any, name: str, replacement: Replacement) -> None:
-        self.set(owner, name, _switch(getattr(owner, name), replacement))
+        self.set(owner, name, switch(getattr(owner, name), replacement))
 
     def set(self, owner: Any, name: str, value: object) -> None:
         self.callback(_store, owner, name, vars(owner).get(name, _MISSING))
@@ -45,33 +45,38 @@ class Patches(ExitStack):
         """A mock that the test has put in place of the function stays as it is."""
         if type(function) is not BuiltinFunctionType:
             return
-        fields = _Fields.from_address(id(function) + object.__basicsize__)
+        fields = _fields(function)
         size = BuiltinFunctionType.__basicsize__ - object.__basicsize__
         if size != ctypes.sizeof(fields) or fields[1] != id(function.__self__):
             raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.14")
         call = ctypes.cast(ctypes.pythonapi.PyObject_Call, _POINTER)
         definition = _MethodDef(function.__name__.encode(), call, _METH_VARARGS_AND_KEYWORDS)
-        switch = staticmethod(_switch(_new_builtin(*fields[:3]), replacement))
+        method = staticmethod(switch(_new_builtin(*fields[:3]), replacement))
         # The function becomes `PyObject_Call(target, arguments, options)`. `pickle` needs a module as the target.
-        target = type("Target", (ModuleType,), {"__call__": switch, "definition": definition})("cartwheel")
+        target = type("Target", (ModuleType,), {"__call__": method, "definition": definition})("cartwheel")
         # The target is never freed, because another thread may still be in the call when the patch ends.
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(target))
-        self.callback(_point, fields, fields[0], fields[1], fields[4])
-        _point(fields, ctypes.addressof(definition), id(target), None)
+        self.callback(_point, function, fields[0], fields[1], fields[4])
+        _point(function, ctypes.addressof(definition), id(target), None)
 
 
-def _point(fields: Any, definition: int, target: int, vectorcall: int | None) -> None:
+def _fields(function: Real) -> Any:
+    return _Fields.from_address(id(function) + object.__basicsize__)
+
+
+def _point(function: Real, definition: int, target: int, vectorcall: int | None) -> None:
     """One assignment changes all fields, so no other thread sees half of the change."""
+    fields = _fields(function)
     fields[:] = definition, target, fields[2], fields[3], vectorcall
 
 
-def _switch(real: Real, replacement: Replacement) -> Real:
-    @functools.wraps(real)
-    def switch(*arguments: Any, **options: Any) -> Any:
+def switch(real: Real, replacement: Replacement) -> Real:
+    @functools.wraps(real, updated=())
+    def choose(*arguments: Any, **options: Any) -> Any:
         run = HERE.run
         return real(*arguments, **options) if run is None else replacement(run, real, *arguments, **options)
 
-    return switch
+    return choose
 
 
 def _store(owner: Any, name: str, value: object) -> None:

@@ -5,10 +5,12 @@ their state for later: the global one, those of modules, and those without a see
 use `os.urandom`.
 """
 
+import gc
 import os
 import random
 import sys
 import uuid
+from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
 from .patches import Patches, Real
@@ -18,11 +20,17 @@ if TYPE_CHECKING:
     from .run import Run
 
 _GLOBAL = vars(random)["_inst"]
+_DRAWS = ("random", "getrandbits", "getstate")
 _HARDWARE_ADDRESS = 0x020000000001
 
 
 def _draw(run: "Run", real: Real, generator: random.Random, *arguments: Any) -> Any:
     return real(generator if id(generator) in run.seeded_generators else run.visit.stream("random"), *arguments)
+
+
+def _draw_bound(run: "Run", real: Any, *arguments: Any) -> Any:
+    """A method that was bound before the campaign, such as `random.random`, does not look at its class again."""
+    return getattr(random.Random, real.__name__)(real.__self__, *arguments)
 
 
 def _seed(run: "Run", real: Real, generator: random.Random, seed: Any = None) -> None:
@@ -54,14 +62,15 @@ def _import(run: "Run", real: Real, name: str, *arguments: Any) -> Any:
 
 
 def install(patches: Patches) -> None:
-    for name in ("random", "getrandbits", "getstate"):
+    for name in _DRAWS:
         patches.attribute(random.Random.__base__, name, _draw)
     for name in ("seed", "setstate"):
         patches.attribute(random.Random.__base__, name, _seed)
     spare = property(lambda it: _members(it).get("gauss_next"), lambda it, new: _members(it).update(gauss_next=new))
     patches.set(random.Random, "gauss_next", spare)
-    patches.builtin(random.random, lambda run, real: run.visit.stream("random").random())
-    patches.builtin(random.getrandbits, lambda run, real, count: run.visit.stream("random").getrandbits(count))
+    for it in [random.random, random.getrandbits, *gc.get_objects()]:
+        if type(it) is BuiltinFunctionType and it.__name__ in _DRAWS and isinstance(it.__self__, random.Random):
+            patches.builtin(it, _draw_bound)
     patches.builtin(os.urandom, _bytes)
     if sys.platform == "linux" and hasattr(os, "getrandom"):
         patches.builtin(os.getrandom, _bytes)

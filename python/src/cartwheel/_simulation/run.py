@@ -11,7 +11,7 @@ from functools import partial
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from .. import App, AsyncClient, Client, Failure, Visit
+from .. import App, AsyncClient, Client, Failure, Refused, Visit
 from .._world import Simulated
 from . import places
 from .loop import SharedLoop
@@ -164,7 +164,9 @@ class Run:
         if visit.ending or self.scheduler.has_ended:
             return
         exception = worst_of(exception)
-        if is_mistake(exception):
+        # The simulator judges what nodes refuse, but does not see what the client itself refuses.
+        is_invalid = type(exception) is Refused and visit.last_status < 400 and not self._class.allow_invalid_requests
+        if is_invalid or is_mistake(exception):
             self._end(visit, {"failed": self._mistake(exception)})
         elif not isinstance(exception, Stopped):
             self._end(visit, {"error": places.text(exception)})

@@ -12,12 +12,13 @@ from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from .. import AsyncClient, Client, Counter, Hll, Map, Set, Visit
+from .. import AsyncClient, Client, Visit
+from .._data_types import _DataType
 from .places import is_own
 
 _OBJECTS_MAX = 200_000
 _PLAIN = {str, bytes, int, float, bool, type(None)}
-_OPAQUE = (Client, AsyncClient, Counter, Hll, Map, Set, Visit, logging.Logger, threading.local, weakref.ref, FrameType)
+_OPAQUE = (Client, AsyncClient, _DataType, Visit, logging.Logger, threading.local, weakref.ref, FrameType)
 
 
 def fingerprint(app: type) -> int | None:
@@ -67,7 +68,9 @@ def _is_of_application(module: dict[str, Any], package: str) -> bool:
 
 
 def _members(namespace: object) -> list[object]:
-    return [member for name, member in vars(namespace).copy().items() if name[:2] != "__" or type(member) is FunctionType]
+    return [
+        member for name, member in vars(namespace).copy().items() if name[:2] != "__" or type(member) is FunctionType
+    ]
 
 
 def _names(code: CodeType) -> Iterator[str]:

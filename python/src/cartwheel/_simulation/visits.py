@@ -25,6 +25,7 @@ class VisitState:
     began_ns: int
     ending: Any = None
     requests: int = 0
+    last_status: int = 0
     children: int = 0
     """The number of its threads and tasks that have not ended."""
     thread: threading.Thread | None = None
@@ -51,7 +52,7 @@ class VisitState:
     def frames(self) -> places.Frames:
         if self.task:
             return places.awaited(self.task.get_coro())
-        return places.stack(self.thread and sys._current_frames().get(self.thread.ident or 0))
+        return places.stack(sys._current_frames().get(self.thread.ident or 0)) if self.thread else []
 
 
 VISIT: ContextVar[VisitState] = ContextVar("cartwheel visit")

@@ -20,6 +20,7 @@ class Watchdog:
         self._run, self._limit = run, blocked_seconds
         self._lines, self._cpu = -1, _cpu_of_others()
         self._idle = self._busy = 0.0
+        self._position: object = None
 
     def tick(self) -> None:
         scheduler, cpu = self._run.scheduler, _cpu_of_others()
@@ -27,6 +28,10 @@ class Watchdog:
         if thread is None or scheduler.lines != self._lines:
             self._lines, self._idle, self._busy = scheduler.lines, 0.0, 0.0
             return
+        frames = places.stack(sys._current_frames().get(thread.real.ident or 0))
+        position = [(frame.f_code, frame.f_lasti) for frame, _ in frames]
+        if position != self._position:
+            self._position, self._idle = position, 0.0
         self._busy += used
         self._idle += TICK_SECONDS if used < _BUSY_SECONDS_MIN else 0
         if self._idle > self._limit:
@@ -42,7 +47,6 @@ class Watchdog:
             )
         else:
             return
-        frames = places.stack(sys._current_frames().get(thread.real.ident or 0))
         if not any(frame.f_globals.get("__name__", "").startswith(_DEBUGGERS) for frame, _ in frames):
             raise self._run.refusal(places.place(frames), f"{why}. If it needs this time, raise `blocked_seconds`")
         self._lines = -1

@@ -23,7 +23,7 @@ _cores_lock = threading.Lock()
 
 def cores() -> int:
     count = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return max(count // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", 1)), 1)
+    return max(count // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1")), 1)
 
 
 class Workers(ExitStack):
@@ -45,7 +45,9 @@ class Workers(ExitStack):
         descriptors = []
         for _ in range(count):
             (from_worker, output), (input, to_worker) = os.pipe(), os.pipe()
-            self._pipes.append((self.enter_context(os.fdopen(output, "wb")), self.enter_context(os.fdopen(input, "rb"))))
+            self._pipes.append(
+                (self.enter_context(os.fdopen(output, "wb")), self.enter_context(os.fdopen(input, "rb")))
+            )
             descriptors.append((from_worker, to_worker))
             for descriptor in descriptors[-1]:
                 self._ends_of_simulator.callback(os.close, descriptor)

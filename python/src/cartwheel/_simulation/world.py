@@ -49,6 +49,7 @@ class _Nodes:
         if visit.ending == "crashed":
             self._run.stop()
         if line["kind"] == "response":
+            visit.last_status = line["status"]
             return Response(line["status"], line["headers"], line["body"].encode("latin-1"))
         name = f"n{self._nodes[node] + 1}"
         if line["outcome"] == "refused":
@@ -72,9 +73,6 @@ class World(_Nodes):
 
     def sleep(self, seconds: float) -> None:
         self._run.sleep(seconds)
-
-    def close(self) -> None:
-        pass
 
 
 class AsyncWorld(_Nodes):
