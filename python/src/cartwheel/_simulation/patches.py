@@ -31,6 +31,27 @@ class _MethodDef(ctypes.Structure):
     _fields_ = (("name", ctypes.c_char_p), ("call", _POINTER), ("flags", ctypes.c_int), ("doc", ctypes.c_char_p))
 
 
+class _Target(ModuleType):
+    """A patched function is `PyObject_Call(target, arguments, options)`. `pickle` needs a module as the target."""
+
+    def __init__(self, function: Real, replacement: Replacement) -> None:
+        super().__init__(__name__)
+        call = ctypes.cast(ctypes.pythonapi.PyObject_Call, _POINTER)
+        self.definition = _MethodDef(function.__name__.encode(), call, _METH_VARARGS_AND_KEYWORDS)
+        self.function, self._replacement = function, replacement
+        self._copy = _new_builtin(*_fields(function)[:2], id(__name__))
+        # The garbage collector counts the reference of the patched function.
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(self))
+
+    def __call__(self, *arguments: Any, **options: Any) -> Any:
+        run, real = HERE.run, self._copy
+        return real(*arguments, **options) if run is None else self._replacement(run, real, *arguments, **options)
+
+
+_targets: dict[int, _Target] = {}
+"""No target is freed, because another thread may still be in its call when the patch ends."""
+
+
 class Patches(ExitStack):
     """Closing it restores everything."""
 
@@ -42,22 +63,16 @@ class Patches(ExitStack):
         _store(owner, name, value)
 
     def builtin(self, function: Real, replacement: Replacement) -> None:
-        """A mock that the test has put in place of the function stays as it is."""
-        if type(function) is not BuiltinFunctionType:
+        """A mock that the test has put in place of the function stays as it is, and so does a target's copy."""
+        if type(function) is not BuiltinFunctionType or function.__module__ == __name__:
             return
         fields = _fields(function)
         size = BuiltinFunctionType.__basicsize__ - object.__basicsize__
         if size != ctypes.sizeof(fields) or fields[1] != id(function.__self__):
             raise RuntimeError("cartwheel.fuzz does not know this interpreter; use CPython 3.11 to 3.14")
-        call = ctypes.cast(ctypes.pythonapi.PyObject_Call, _POINTER)
-        definition = _MethodDef(function.__name__.encode(), call, _METH_VARARGS_AND_KEYWORDS)
-        method = staticmethod(switch(_new_builtin(*fields[:3]), replacement))
-        # The function becomes `PyObject_Call(target, arguments, options)`. `pickle` needs a module as the target.
-        target = type("Target", (ModuleType,), {"__call__": method, "definition": definition})("cartwheel")
-        # The target is never freed, because another thread may still be in the call when the patch ends.
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(target))
+        target = _targets.get(id(function)) or _targets.setdefault(id(function), _Target(function, replacement))
         self.callback(_point, function, fields[0], fields[1], fields[4])
-        _point(function, ctypes.addressof(definition), id(target), None)
+        _point(function, ctypes.addressof(target.definition), id(target), None)
 
 
 def _fields(function: Real) -> Any:
