@@ -1,7 +1,7 @@
 """Defines the two clients. They use Riak's HTTP API, and differ only in how they wait."""
 
 from collections.abc import AsyncIterator, Iterable, Iterator
-from typing import ClassVar, Self
+from typing import Any, ClassVar, Self, cast
 
 from . import _operations as operations
 from ._blocking import blocking, finish
@@ -128,8 +128,8 @@ class AsyncClient(_BaseClient):
     get = operations.get
     put = operations.put
     delete = operations.delete
-    update = operations.update
-    update_json = operations.update_json
+    update = cast(operations.AsyncUpdate[list[bytes]], operations.update)
+    update_json = cast(operations.AsyncUpdate[list[Any]], operations.update_json)
     keys = operations.keys
     buckets = operations.buckets
     props = operations.props

@@ -1,8 +1,8 @@
 """Describes the calls for objects, listings and properties, sans-IO. Each is a method of both clients."""
 
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Protocol, TypeVar, cast
+from typing import Any, Protocol, TypeVar, cast, overload
 
 from ._calls import Call, Caller
 from ._errors import ConditionFailed, Denied, QuorumUnmet
@@ -25,10 +25,31 @@ from ._requests import (
 from ._responses import created_key, deleted, json_with, pong, written
 
 T = TypeVar("T")
+V_co = TypeVar("V_co", covariant=True)
 
 
 class AnyClient(Protocol):
     _caller: Caller
+
+
+class AsyncUpdate(Protocol[V_co]):
+    """Tells type checkers that `AsyncClient` awaits the result of an async `merge`."""
+
+    @overload
+    async def __call__(
+        self,
+        bucket: Name,
+        key: Name,
+        merge: Callable[[V_co], Awaitable[T]],
+        *,
+        bucket_type: Name | None = None,
+        **options: Any,
+    ) -> T: ...
+
+    @overload
+    async def __call__(
+        self, bucket: Name, key: Name, merge: Callable[[V_co], T], *, bucket_type: Name | None = None, **options: Any
+    ) -> T: ...
 
 
 async def ping(self: AnyClient, /, *, timeout: float | None = None) -> None:
@@ -127,7 +148,7 @@ async def update(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[bytes]], Coroutine[Any, Any, T] | T],
+    merge: Callable[[list[bytes]], T],
     *,
     bucket_type: Name | None = None,
     **options: Any,
@@ -147,7 +168,7 @@ async def update_json(
     /,
     bucket: Name,
     key: Name,
-    merge: Callable[[list[Any]], Coroutine[Any, Any, T] | T],
+    merge: Callable[[list[Any]], T],
     *,
     bucket_type: Name | None = None,
     **options: Any,
