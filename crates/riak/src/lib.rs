@@ -18,6 +18,8 @@ mod fill;
 pub mod http;
 pub mod index;
 mod index_entry;
+mod json_text;
+pub mod limits;
 pub mod pb;
 pub mod props;
 mod quorum;

@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::operation_json::OperationJson;
 use super::{binary, field_name, kind_name};
 use crate::estimate::estimate;
+use crate::json_text::InvalidBytes;
 
 /// The texts are Riak's.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -163,7 +164,7 @@ fn strings(what: &OperationJson) -> Option<Vec<Bytes>> {
 }
 
 /// Encodes a value, for example as `{"type":"set","value":["a"],"context":"..."}`. Only sets and maps need a context.
-pub fn encode(value: &DataType, context: Option<&[u8]>) -> String {
+pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -> String {
     let kind = value.kind();
     let context = context.filter(|_| matches!(kind, Kind::Set | Kind::Map)).map(|context| {
         let text = BASE64_STANDARD.encode(context);
@@ -171,10 +172,10 @@ pub fn encode(value: &DataType, context: Option<&[u8]>) -> String {
     });
     let value_json = match value.state() {
         State::Counter(counter) => counter.value().to_string(),
-        State::Set(set) => list(set.elements()),
-        State::Map(map) => encode_map(map),
+        State::Set(set) => invalid.list(set.elements()),
+        State::Map(map) => encode_map(map, invalid),
         State::Hll(hll) => estimate(hll).to_string(),
-        State::GSet(set) => list(set.iter()),
+        State::GSet(set) => invalid.list(set.iter()),
     };
     format!("{{\"type\":\"{}\",\"value\":{value_json}{}}}", kind_name(kind), context.unwrap_or_default())
 }
@@ -183,30 +184,22 @@ pub fn not_found(kind: Kind) -> String {
     format!("{{\"type\":\"{}\",\"error\":\"notfound\"}}", kind_name(kind))
 }
 
-fn list<'a>(elements: impl Iterator<Item = &'a Bytes>) -> String {
-    let elements: Vec<String> = elements.map(|element| text(element)).collect();
-    format!("[{}]", elements.join(","))
-}
-
-fn encode_map(Map(fields): &Map) -> String {
+fn encode_map(Map(fields): &Map, invalid: InvalidBytes) -> String {
     let encode_field = |field: &Field, value: &FieldValue| {
         let name = [&field.name[..], b"_", field_name(field.kind).as_bytes()].concat();
         let value = match value {
             FieldValue::Counter(counter) => counter.value().to_string(),
-            FieldValue::Register(register) => text(register.value().map_or(&b""[..], |value| &value[..])),
-            FieldValue::Map(map) => encode_map(map),
+            FieldValue::Register(register) => {
+                invalid.string(register.value().map_or(&b""[..], |value| &value[..]))
+            }
+            FieldValue::Map(map) => encode_map(map, invalid),
             FieldValue::Flag(flag) => flag.is_on().to_string(),
-            FieldValue::Set(set) => list(set.elements()),
+            FieldValue::Set(set) => invalid.list(set.elements()),
         };
-        format!("{}:{value}", text(&name))
+        format!("{}:{value}", invalid.string(&name))
     };
     let fields: Vec<String> = fields.iter().map(|(field, entry)| encode_field(field, &entry.value)).collect();
     format!("{{{}}}", fields.join(","))
-}
-
-/// Encodes bytes as a JSON string. JSON cannot represent invalid UTF-8, so U+FFFD replaces it.
-fn text(bytes: &[u8]) -> String {
-    Value::from(String::from_utf8_lossy(bytes)).to_string()
 }
 
 #[cfg(test)]
@@ -274,11 +267,11 @@ mod tests {
         let dot = Dot { actor, counter: 1 };
         value.apply(&Mutation { op, context: None }, dot, RequestId(1)).expect("nothing is removed");
         assert_eq!(
-            encode(&value, None),
+            encode(&value, None, InvalidBytes::Replaced),
             r#"{"type":"map","value":{"f_flag":true,"m_map":{"e_flag":true},"n_counter":2,"r_register":"hi","s_set":["x"]}}"#
         );
         let context = Context(value.clock().clone());
-        let encoded = encode(&value, Some(&cartwheel_wire::encode_context(&context)));
+        let encoded = encode(&value, Some(&cartwheel_wire::encode_context(&context)), InvalidBytes::Replaced);
         let text: Value = serde_json::from_str(&encoded).expect("JSON");
         let body = format!("{{\"remove\":[\"n_counter\"],\"context\":{}}}", text["context"]);
         let (_, decoded) = decode(Kind::Map, 14, &Bytes::from(body)).expect("the request is valid");

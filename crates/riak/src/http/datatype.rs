@@ -21,7 +21,8 @@ use super::fields::is_json;
 use super::refusal::Refusal;
 use super::response::{self, Response, set, with};
 use super::route::{BucketPath, quote};
-use crate::datatype::{json, kind_of, value_of};
+use crate::datatype::{json, kind_name, kind_of, value_of};
+use crate::json_text::InvalidBytes;
 use crate::{Fill, vtag};
 
 #[derive(Clone, Debug)]
@@ -33,6 +34,9 @@ pub struct DataType {
     verb: Verb,
     pub(crate) fill: Fill,
     includes_context: bool,
+    invalid_bytes: InvalidBytes,
+    /// The client expects one of these data types, with commas between them. JSON does not tell their operations apart.
+    expected_kinds: Option<String>,
     pub timeout: Option<Duration>,
     preconditions: Preconditions,
     /// The options of the read that checks the preconditions of a change.
@@ -97,6 +101,8 @@ impl DataType {
             verb,
             fill: head.query.fill()?,
             includes_context,
+            invalid_bytes: head.query.invalid_bytes(),
+            expected_kinds: head.query.text("datatype").map(str::to_owned),
             timeout,
             preconditions,
             check,
@@ -156,6 +162,15 @@ impl DataType {
                 return refuse(StatusCode::FORBIDDEN, text);
             }
         };
+        let name = kind_name(kind);
+        if let Some(expected) = &self.expected_kinds
+            && !expected.split(',').any(|it| it == name)
+        {
+            return refuse(
+                StatusCode::BAD_REQUEST,
+                &format!("the bucket type holds the data type {name}, not {expected}\n"),
+            );
+        }
         Ok(BucketDataType { kind, precision: props.hll_precision })
     }
 
@@ -247,7 +262,7 @@ impl DataType {
             }
             _ => {
                 let context = self.includes_context.then(|| self.context_format.encode(context));
-                response::json(StatusCode::OK, json::encode(value, context.as_deref()))
+                response::json(StatusCode::OK, json::encode(value, context.as_deref(), self.invalid_bytes))
             }
         }
     }

@@ -5,7 +5,7 @@ use cartwheel_core::bucket::Bucket;
 use cartwheel_core::listing::{Entry, Listing, ListingError};
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode};
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
 use super::call::Head;
 use super::query::Query;
@@ -13,6 +13,7 @@ use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use crate::TermFilter;
 use crate::index::{self, IndexRequest, Kind, QueryError, TermSelector};
+use crate::json_text::InvalidBytes;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Index {
@@ -23,6 +24,7 @@ pub struct Index {
     pub is_head: bool,
     pub listing: Listing,
     term_regex: Option<Vec<u8>>,
+    invalid_bytes: InvalidBytes,
 }
 
 impl Index {
@@ -57,7 +59,16 @@ impl Index {
         // This parameter has no effect, but an invalid value is refused.
         flag(&head.query, "pagination_sort")?;
         let is_head = head.method == Method::HEAD;
-        Ok(Self { bucket, index_request, returns_terms, is_streamed, is_head, listing, term_regex })
+        Ok(Self {
+            bucket,
+            index_request,
+            returns_terms,
+            is_streamed,
+            is_head,
+            listing,
+            term_regex,
+            invalid_bytes: head.query.invalid_bytes(),
+        })
     }
 
     pub fn term_filter(&self) -> Result<Option<TermFilter>, Refusal> {
@@ -71,23 +82,20 @@ impl Index {
         last.filter(|_| is_full).map(index::continuation)
     }
 
-    fn to_json<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> Map<String, Value> {
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let (name, found): (&str, Vec<Value>) = if self.returns_terms {
-            let pair = |entry: &Entry| json!({ text(&self.index_request.term(entry)): text(&entry.key) });
-            ("results", entries.map(pair).collect())
-        } else {
-            ("keys", entries.map(|entry| text(&entry.key).into()).collect())
-        };
-        Map::from_iter([(name.to_owned(), found.into())])
+    fn json_field<'a>(&self, entries: impl Iterator<Item = &'a Entry>) -> String {
+        if !self.returns_terms {
+            return format!("\"keys\":{}", self.invalid_bytes.list(entries.map(|entry| &entry.key)));
+        }
+        let text = |bytes: &[u8]| self.invalid_bytes.string(bytes);
+        let pair =
+            |entry: &Entry| format!("{{{}:{}}}", text(&self.index_request.term(entry)), text(&entry.key));
+        format!("\"results\":[{}]", entries.map(pair).collect::<Vec<_>>().join(","))
     }
 
     pub fn whole(&self, entries: &[Entry]) -> Response {
-        let mut body = self.to_json(entries.iter());
-        if let Some(continuation) = self.continuation(entries.len(), entries.last()) {
-            body.insert("continuation".to_owned(), continuation.into());
-        }
-        response::json(StatusCode::OK, Value::Object(body).to_string())
+        let continuation = self.continuation(entries.len(), entries.last());
+        let continuation = continuation.map(|it| format!("\"continuation\":\"{it}\",")).unwrap_or_default();
+        response::json(StatusCode::OK, format!("{{{continuation}{}}}", self.json_field(entries.iter())))
     }
 
     /// Creates the response for a query that failed before the response began.
@@ -110,7 +118,7 @@ impl Index {
     }
 
     pub fn part<'a>(&self, boundary: &str, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
-        part(boundary, &Value::Object(self.to_json(entries)))
+        part(boundary, &format!("{{{}}}", self.json_field(entries)))
     }
 
     pub fn continuation_part(&self, boundary: &str, continuation: &str) -> Bytes {
@@ -126,7 +134,7 @@ impl Index {
     }
 }
 
-fn part(boundary: &str, body: &Value) -> Bytes {
+fn part(boundary: &str, body: &impl std::fmt::Display) -> Bytes {
     format!("\r\n--{boundary}\r\nContent-Type: application/json\r\n\r\n{body}").into()
 }
 

@@ -19,6 +19,7 @@ use super::props::BucketProps;
 use super::refusal::Refusal;
 use super::response::{self, Response, with};
 use crate::index;
+use crate::json_text::InvalidBytes;
 use crate::props::OwnerProps;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +43,7 @@ pub struct ListRequest {
     pub target: ListTarget,
     pub form: ResponseForm,
     timeout: Option<Duration>,
+    invalid_bytes: InvalidBytes,
     /// The response also contains the properties of the bucket, if this is set. [`all`](Self::all) and
     /// [`opening`](Self::opening) then need the result of this request.
     pub props: Option<BucketProps>,
@@ -64,7 +66,13 @@ impl ListRequest {
             Ok(millis) => Ok(Duration::from_millis(u64::try_from(millis).unwrap_or(0))),
             Err(_) => Err(Refusal::Timeout(text.to_owned())),
         });
-        Ok(Self { target, form, timeout: timeout.transpose()?, props })
+        Ok(Self {
+            target,
+            form,
+            timeout: timeout.transpose()?,
+            invalid_bytes: head.query.invalid_bytes(),
+            props,
+        })
     }
 
     pub fn listing(&self) -> Listing {
@@ -85,13 +93,11 @@ impl ListRequest {
         self.all(None, entries)
     }
 
-    /// Encodes the whole body: the properties of the bucket, if they are given, and all names. JSON cannot represent invalid
-    /// UTF-8, so U+FFFD replaces it.
+    /// Encodes the whole body: the properties of the bucket, if they are given, and all names.
     pub fn all<'a>(&self, props: Option<&OwnerProps>, entries: impl Iterator<Item = &'a Entry>) -> Bytes {
-        let names: Vec<Value> = entries.map(|entry| String::from_utf8_lossy(&entry.key).into()).collect();
-        let mut body = self.props_object(props).unwrap_or_else(|| json!({}));
-        body[self.target.name()] = names.into();
-        body.to_string().into()
+        let names = self.invalid_bytes.list(entries.map(|entry| &entry.key));
+        let props = self.props_object(props).map(|object| format!(",\"props\":{}", object["props"]));
+        format!("{{\"{}\":{names}{}}}", self.target.name(), props.unwrap_or_default()).into()
     }
 
     pub fn opening(&self, props: Option<&OwnerProps>) -> Option<Bytes> {

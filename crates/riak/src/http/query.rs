@@ -7,6 +7,7 @@ use percent_encoding::percent_decode_str;
 
 use super::call::Defaults;
 use super::refusal::Refusal;
+use crate::json_text::InvalidBytes;
 use crate::{Fill, quorum};
 
 /// If a parameter occurs twice, the first one counts.
@@ -40,6 +41,10 @@ impl<'a> Query<'a> {
 
     pub fn bytes(&self, name: &str) -> Option<Vec<u8>> {
         self.parameters.iter().find(|it| it.name == name).map(|it| it.bytes.clone())
+    }
+
+    pub fn invalid_bytes(&self) -> InvalidBytes {
+        if self.text("names") == Some("escaped") { InvalidBytes::Escaped } else { InvalidBytes::Replaced }
     }
 
     pub fn read_options(&self) -> Result<ReadOptions, Refusal> {
