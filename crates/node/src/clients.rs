@@ -6,6 +6,7 @@ pub(crate) mod current_defaults;
 mod ignored_props;
 pub(crate) mod linger;
 pub(crate) mod listing;
+pub(crate) mod pace;
 pub(crate) mod port;
 pub(crate) mod socket;
 pub(crate) mod write_timeout;

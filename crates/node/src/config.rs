@@ -22,6 +22,7 @@ use cartwheel_core::read_policy::ReadPolicy;
 use cartwheel_core::ring::{Claimant, Ring};
 use cartwheel_core::version::Policy;
 use cartwheel_core::{Config, NodeConfig};
+use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_toml::{Mistake, find_line};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -98,13 +99,13 @@ pub struct ConfigFile {
     pub tombstone_retention_ms: Option<u64>,
     #[serde(default = "number::<10_000, _>")]
     pub connections_max: u32,
-    #[serde(default = "number::<{ 64 << 10 }, _>")]
+    #[serde(default = "number::<{ HEADER_BYTES_MAX as u32 }, _>")]
     pub header_bytes_max: u32,
     #[serde(default = "number::<60_000, _>")]
     pub header_timeout_ms: u64,
     #[serde(default = "number::<30_000, _>")]
     pub body_timeout_ms: u64,
-    #[serde(default = "number::<{ 8 << 20 }, _>")]
+    #[serde(default = "number::<{ BODY_BYTES_MAX as u32 }, _>")]
     pub body_bytes_max: u32,
     #[serde(default = "number::<{ 256 << 20 }, _>")]
     pub bodies_bytes_max: u32,

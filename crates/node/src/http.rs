@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cartwheel_riak::http::{Call, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::limits::HEADERS_MAX;
 use cartwheel_riak::serve::http as serve;
 use http::Request;
 use http::request::Parts;
@@ -48,8 +49,6 @@ use self::stream::{ApiResponse, ResponseBody};
 pub(crate) use admin::ROUTES;
 pub(crate) use admin::status_of;
 
-/// Riak has the same limit. Each metadata field of a key is a header of its own.
-const HEADERS_MAX: usize = 1_000;
 /// The time that a client has to read its last response if another client needs the connection.
 const LAST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -19,7 +19,9 @@ use std::time::{Duration, SystemTime};
 
 use cartwheel_core::time::{Instant, Now, WallTime};
 
-pub(crate) use machine::{JoinSet, blocking, has_input_ended, keep_alive, peek, start_store, unique};
+pub(crate) use machine::{
+    JoinSet, blocking, has_input_ended, keep_alive, limit_unsent, peek, start_store, unique,
+};
 
 /// The monotonic time counts from the start of this node.
 #[derive(Clone, Copy, Debug)]

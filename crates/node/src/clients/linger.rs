@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
 
+use super::pace::Pace;
 use crate::connection_limiter::ConnectionPermit;
 use crate::lifecycle::stop::StopSignal;
 
@@ -16,7 +17,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(1);
 const DISCARD_BYTES_MAX: usize = 256 << 20;
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Reads and discards what the client still sends, for at most `time_max`. The function returns when the client closes
+/// Reads and discards what the client still sends, at the [`Pace`] of `time_max`. It returns when the client closes
 /// the connection or becomes silent, when the node needs the connection for another client, or when it stops.
 ///
 /// The caller must have closed the sending side of the connection, so that the client knows that the response is
@@ -34,18 +35,17 @@ pub(crate) async fn discard_input(
     }
 }
 
-/// Reads and discards what the client still sends, until it closes the connection or becomes silent. `time_max` and
-/// [`DISCARD_BYTES_MAX`] limit this.
+/// Reads and discards what the client still sends, until it closes the connection or becomes silent. The [`Pace`] of
+/// `time_max` and [`DISCARD_BYTES_MAX`] limit this.
 pub(crate) async fn discard(stream: &mut (impl AsyncRead + Unpin), time_max: Duration) {
-    let discard = async {
-        let (mut chunk, mut discarded) = (vec![0; CHUNK_BYTES], 0);
-        while discarded < DISCARD_BYTES_MAX
-            && let Ok(Ok(bytes @ 1..)) = timeout(SILENCE_MAX, stream.read(&mut chunk)).await
-        {
-            discarded += bytes;
-        }
-    };
-    _ = timeout(time_max, discard).await;
+    let (mut chunk, mut discarded) = (vec![0; CHUNK_BYTES], 0);
+    let mut pace = Pace::new(time_max);
+    while discarded < DISCARD_BYTES_MAX
+        && let Ok(Ok(Ok(bytes @ 1..))) = pace.wait(timeout(SILENCE_MAX, stream.read(&mut chunk))).await
+    {
+        pace.count(bytes);
+        discarded += bytes;
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads the bodies of requests. The size and the time of each body are limited, and so is the memory of all bodies
+//! Reads the bodies of requests. The size of each body and its pace are limited, and so is the memory of all bodies
 //! together.
 
 use std::time::Duration;
@@ -13,6 +13,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use crate::clients::api::BodyLimits;
+use crate::clients::pace::{Pace, TooSlow};
 
 /// The maximum size of a body that is read although nothing needs it, and the maximum time for reading it.
 const DISCARD_BYTES_MAX: usize = 64 * 1024;
@@ -65,8 +66,7 @@ impl BodyLimits {
             return Err(Refusal::BodyTooLarge { limit });
         }
         body.awaits_reader = false;
-        let too_late = |_| Refusal::Body(format!("not within {} ms", self.timeout.as_millis()));
-        timeout(self.timeout, self.collect(body, limit)).await.map_err(too_late)?
+        self.collect(body, limit).await
     }
 
     /// Reads and discards the rest of a body if it is short. The function returns whether the body is at its end. If
@@ -95,13 +95,16 @@ impl BodyLimits {
     async fn collect(&self, body: &mut RequestBody, limit: usize) -> Result<BufferedBody, Refusal> {
         let mut bytes = BytesMut::new();
         let mut reserved = self.reserve_body(0)?;
-        while let Some(frame) = body.incoming.frame().await {
+        let mut pace = Pace::new(self.timeout);
+        let too_slow = |why: TooSlow| Refusal::Body(why.to_string());
+        while let Some(frame) = pace.wait(body.incoming.frame()).await.map_err(too_slow)? {
             let frame = frame.map_err(|error| Refusal::Body(error.to_string()))?;
             let Ok(data) = frame.into_data() else { continue };
             if bytes.len() + data.len() > limit {
                 return Err(Refusal::BodyTooLarge { limit });
             }
             reserved.merge(self.reserve_body(data.len())?);
+            pace.count(data.len());
             bytes.extend_from_slice(&data);
         }
         Ok(BufferedBody { bytes: bytes.freeze(), reserved })

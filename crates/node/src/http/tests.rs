@@ -12,6 +12,7 @@ use cartwheel_riak::serve::Reply;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
+use crate::clients::pace::STEP_BYTES;
 use crate::connection_limiter::ConnectionLimiter;
 use crate::http::half_closed::RESPONSE_TIME_MAX;
 use crate::metrics::Operation;
@@ -24,6 +25,27 @@ async fn a_client_gets_the_response_even_if_it_first_sends_all_of_a_refused_body
     for (line, status) in [("PUT /buckets/b/keys/k", 413), ("PUT /ping", 405), ("PUT /no/such/page", 404)] {
         let response = node.http_with(&format!("{line} HTTP/1.1"), &body).await;
         assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{line}: {response}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_body_may_take_long_but_not_trickle() {
+    // The node refuses the first body only when it has read all of it, because it is no JSON.
+    for (bytes, status) in [(STEP_BYTES / 4, 400), (STEP_BYTES, 413), (1, 408)] {
+        let node = Node::new();
+        let (_stop, client) = connection(&node.api, ConnectionLimiter::new(1, 1).acquire().await);
+        let (mut stream, node_stream) = tokio::io::duplex(1 << 20);
+        tokio::spawn(serve_connection(Box::new(node_stream), client));
+        let head = "PUT /buckets/b/props HTTP/1.1\r\nhost: n1\r\nconnection: close\r\ncontent-type: application/json";
+        let head = format!("{head}\r\ncontent-length: {}\r\n\r\n", 30 * bytes);
+        stream.write_all(head.as_bytes()).await.expect("the node reads");
+        for _ in 0..30 {
+            stream.write_all(&vec![b'x'; bytes]).await.expect("the node reads");
+            tokio::time::sleep(node.api.bodies.timeout / 20).await;
+        }
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.expect("a response");
+        assert!(response.starts_with(&format!("HTTP/1.1 {status}")), "{response}");
     }
 }
 

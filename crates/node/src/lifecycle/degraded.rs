@@ -122,7 +122,7 @@ async fn answer_once(mut stream: TcpStream, pages: Pages) {
     let mut server = http1::Builder::new();
     server.timer(runtime::Timer).header_read_timeout(REQUEST_TIMEOUT).keep_alive(false);
     _ = server.serve_connection(TokioIo::new(&mut stream), service).await;
-    discard(&mut stream, REQUEST_TIMEOUT).await;
+    _ = tokio::time::timeout(REQUEST_TIMEOUT, discard(&mut stream, REQUEST_TIMEOUT)).await;
 }
 
 fn respond(path: &str, pages: &Pages) -> Response<Full<Bytes>> {

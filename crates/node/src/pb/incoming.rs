@@ -1,16 +1,14 @@
-//! Reads frames from a client. The size and the time of each frame are limited. All frames share a memory limit with
+//! Reads frames from a client. The size of each frame and its pace are limited. All frames share a memory limit with
 //! the bodies of HTTP requests.
-
-use std::time::Duration;
 
 use bytes::BytesMut;
 use cartwheel_riak::pb::frame::{self, Frame, LENGTH_BYTES};
 use cartwheel_riak::pb::{Refusal, list_memory};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout};
 
 use crate::clients::api::BodyLimits;
+use crate::clients::pace::{Pace, TooSlow};
 use crate::tls::describe_io_error;
 
 /// The number of bytes for which the buffer reserves memory at first. It reserves more only as the bytes arrive.
@@ -20,8 +18,8 @@ pub(super) struct FrameReceiver<'a> {
     bodies: &'a BodyLimits,
     buffer: BytesMut,
     reserved: OwnedSemaphorePermit,
-    /// The time at which the incomplete frame in the buffer began.
-    frame_began: Option<Instant>,
+    /// `None`: no frame has begun.
+    pace: Option<Pace>,
 }
 
 /// Until the frame is dropped, it reserves memory for its bytes and for the lists in its decoded form.
@@ -35,7 +33,7 @@ pub(super) enum ReceiveError {
     Closed,
     /// The connection broke or was closed in the middle of a frame.
     Broken(String),
-    TimedOut(Duration),
+    TimedOut(TooSlow),
     Refused(Refusal),
 }
 
@@ -48,7 +46,7 @@ impl From<Refusal> for ReceiveError {
 impl<'a> FrameReceiver<'a> {
     pub fn new(bodies: &'a BodyLimits) -> Self {
         let reserved = bodies.reserve(0).expect("a reservation of 0 bytes always succeeds");
-        Self { bodies, buffer: BytesMut::new(), reserved, frame_began: None }
+        Self { bodies, buffer: BytesMut::new(), reserved, pace: None }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -66,18 +64,15 @@ impl<'a> FrameReceiver<'a> {
                 return Ok(received);
             }
             let read = stream.read_buf(&mut self.buffer);
-            let read = match self.frame_began {
+            let read = match &self.pace {
                 None => read.await,
-                Some(frame_began) => {
-                    let time_left = self.bodies.timeout.saturating_sub(frame_began.elapsed());
-                    timeout(time_left, read).await.map_err(|_| ReceiveError::TimedOut(self.bodies.timeout))?
-                }
+                Some(pace) => pace.wait(read).await.map_err(ReceiveError::TimedOut)?,
             };
             match read {
                 Ok(0) if self.buffer.is_empty() => return Err(ReceiveError::Closed),
                 Ok(0) => return Err(ReceiveError::Broken("closed in the middle of a frame".to_owned())),
                 Ok(bytes) => {
-                    self.frame_began.get_or_insert_with(Instant::now);
+                    self.pace.get_or_insert_with(|| Pace::new(self.bodies.timeout)).count(bytes);
                     let received = self.reserve(bytes)?;
                     self.reserved.merge(received);
                 }
@@ -96,7 +91,7 @@ impl<'a> FrameReceiver<'a> {
             self.buffer.reserve(missing.min(self.buffer.len().max(CHUNK_BYTES)));
             return Ok(None);
         };
-        self.frame_began = (!self.buffer.is_empty()).then(Instant::now);
+        self.pace = (!self.buffer.is_empty()).then(|| Pace::new(self.bodies.timeout));
         let size = LENGTH_BYTES + 1 + frame.body.len();
         let mut reserved = self.reserve(list_memory(&frame))?;
         if let Some(read) = self.reserved.split(size) {
@@ -112,10 +107,13 @@ impl<'a> FrameReceiver<'a> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use cartwheel_riak::pb::code;
     use tokio::io::AsyncWriteExt;
 
     use super::*;
+    use crate::clients::pace::STEP_BYTES;
     use crate::tls::Stream;
 
     const TIMEOUT: Duration = Duration::from_secs(1);
@@ -136,7 +134,22 @@ mod tests {
             assert_eq!(received.frame.code, expected);
         }
         assert!(!incoming.is_empty());
-        assert!(matches!(incoming.next(&mut node, 100).await, Err(ReceiveError::TimedOut(TIMEOUT))));
+        assert!(matches!(incoming.next(&mut node, 100).await, Err(ReceiveError::TimedOut(TooSlow(TIMEOUT)))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_frame_may_take_long_but_not_trickle() {
+        for (bytes, arrives) in [(STEP_BYTES, true), (10, false)] {
+            let bodies = BodyLimits::new(1 << 20, 1 << 20, TIMEOUT);
+            let (mut client, mut node) = pair();
+            tokio::spawn(async move {
+                _ = client.write_u32(8 * bytes as u32).await;
+                while client.write_all(&vec![1; bytes]).await.is_ok() {
+                    tokio::time::sleep(TIMEOUT / 2).await;
+                }
+            });
+            assert_eq!(FrameReceiver::new(&bodies).next(&mut node, 1 << 20).await.is_ok(), arrives);
+        }
     }
 
     #[tokio::test(start_paused = true)]

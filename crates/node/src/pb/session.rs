@@ -106,8 +106,8 @@ impl<'a> Session<'a> {
                 Ok(Ok(received)) => return Ok(received),
                 Ok(Err(ReceiveError::Closed)) => return Err(ConnectionEnd::Closed),
                 Ok(Err(ReceiveError::Broken(why))) => return Err(ConnectionEnd::Broken(why)),
-                Ok(Err(ReceiveError::TimedOut(span))) => {
-                    let why = format!("no complete message within {} ms", span.as_millis());
+                Ok(Err(ReceiveError::TimedOut(too_slow))) => {
+                    let why = format!("a message is incomplete: {too_slow}");
                     return Err(if is_known { ConnectionEnd::Broken(why) } else { ConnectionEnd::Rejected(why) });
                 }
                 Ok(Err(ReceiveError::Refused(refusal))) => refusal,

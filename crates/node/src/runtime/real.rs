@@ -30,6 +30,17 @@ pub(crate) fn keep_alive(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
+/// Linux lets a writer go on only when a third of its buffer is free, which can be more than a megabyte. A client on a slow link
+/// would then look like one that does not read.
+#[cfg(target_os = "linux")]
+pub(crate) fn limit_unsent(stream: &TcpStream) {
+    const UNSENT_BYTES_MAX: u32 = 128 << 10;
+    _ = SockRef::from(stream).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn limit_unsent(_: &TcpStream) {}
+
 /// Copies the first bytes that the other side has sent into `buffer`. They can still be read from the connection. The
 /// reference is exclusive because a simulated connection cannot be shared between threads.
 pub(crate) async fn peek(stream: &mut TcpStream, buffer: &mut [u8]) -> io::Result<usize> {

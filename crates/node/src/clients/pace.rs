@@ -1,0 +1,37 @@
+//! Limits how slowly a client may send. A slow link gets as long as it needs, but a client cannot keep its connection and the
+//! memory of its request with a byte now and then.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+
+/// So many bytes restart the timeout.
+pub(crate) const STEP_BYTES: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("neither its end nor {STEP_BYTES} more bytes came within {} ms (body_timeout_ms)", .0.as_millis())]
+pub(crate) struct TooSlow(pub Duration);
+
+pub(crate) struct Pace {
+    timeout: Duration,
+    step_began: Instant,
+    step_bytes: usize,
+}
+
+impl Pace {
+    pub fn new(timeout: Duration) -> Self {
+        Self { timeout, step_began: Instant::now(), step_bytes: 0 }
+    }
+
+    pub async fn wait<T>(&self, read: impl Future<Output = T>) -> Result<T, TooSlow> {
+        let time_left = self.timeout.saturating_sub(self.step_began.elapsed());
+        timeout(time_left, read).await.map_err(|_| TooSlow(self.timeout))
+    }
+
+    pub fn count(&mut self, bytes: usize) {
+        self.step_bytes += bytes;
+        if self.step_bytes >= STEP_BYTES {
+            *self = Self::new(self.timeout);
+        }
+    }
+}
