@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use bytes::Bytes;
 use serde::Serialize;
 
@@ -39,6 +41,10 @@ impl Bucket {
     pub(crate) fn new(client: Client, bucket_type: Option<Bytes>, name: Bytes) -> Self {
         // Riak's clients omit the bucket type if it is `default`, so this client does the same.
         Self { client, bucket_type: bucket_type.filter(|it| it.as_ref() != b"default"), name }
+    }
+
+    pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
+        Self { client: self.client.within(timeout), ..self.clone() }
     }
 
     /// The name does not include the type, so buckets of different types can have the same name.

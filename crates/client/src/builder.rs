@@ -7,12 +7,16 @@ use crate::error::Error;
 use crate::node::Node;
 use crate::tls::Tls;
 
+/// These defaults hold only while another node is left to try.
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Debug)]
 pub(crate) struct Limits {
     pub connections_max: usize,
     pub idle_timeout: Duration,
-    pub connect_timeout: Duration,
-    pub attempt_timeout: Duration,
+    pub connect_timeout: Option<Duration>,
+    pub attempt_timeout: Option<Duration>,
     pub timeout: Duration,
     pub attempts: u32,
     pub backoff: Duration,
@@ -34,8 +38,8 @@ impl Default for Builder {
             limits: Limits {
                 connections_max: 64,
                 idle_timeout: Duration::from_mins(1),
-                connect_timeout: Duration::from_secs(2),
-                attempt_timeout: Duration::from_secs(10),
+                connect_timeout: None,
+                attempt_timeout: None,
                 timeout: Duration::from_secs(30),
                 attempts: 4,
                 backoff: Duration::from_millis(50),
@@ -61,20 +65,22 @@ impl Builder {
     }
 
     /// Sets the time limit for connecting to a node, including TLS and authentication. After that, the client tries another
-    /// node. A node that has failed must also answer a ping in this time before it is used again. The default is 2 s.
+    /// node. A node that has failed must also answer a ping in this time before it is used again. The default is 2 s, but
+    /// holds only while another node is left to try.
     pub fn connect_timeout(mut self, timeout: Duration) -> Self {
-        self.limits.connect_timeout = timeout;
+        self.limits.connect_timeout = Some(timeout);
         self
     }
 
-    /// Sets how long the client waits for the response of one node before it sends the request again. The default is 10 s.
+    /// Sets how long a node may be silent before the client sends the request again. Each byte that is sent or received restarts
+    /// this time. The default is 10 s, but holds only while another node is left to try.
     pub fn attempt_timeout(mut self, timeout: Duration) -> Self {
-        self.limits.attempt_timeout = timeout;
+        self.limits.attempt_timeout = Some(timeout);
         self
     }
 
-    /// Sets the time limit for a request, including all attempts. The timeout of an individual request overrides it. The
-    /// default is 30 s.
+    /// Sets the time limit for a call, including all its requests and attempts. The timeout of an individual request
+    /// overrides it. The default is 30 s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.limits.timeout = timeout;
         self

@@ -26,21 +26,15 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::frame::{self, Frame};
 use cartwheel_riak::pb::message::CodedMessage;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::sleep;
 
+use crate::builder::{ATTEMPT_TIMEOUT, CONNECT_TIMEOUT};
 use crate::client::ClientInner;
 use crate::connection::{ConnectError, encode_empty, error_text};
-use crate::error::{Error, Fate};
+use crate::deadline::{Deadline, Patience, instant_after};
+use crate::error::{Error, Fate, ends_connection};
 use crate::node::{Lease, Node};
 use crate::simulation::random_bytes;
-
-/// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would overflow an
-/// [`Instant`].
-const WAIT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
-
-pub(crate) fn deadline_after(limit: Duration) -> Instant {
-    Instant::now() + limit.min(WAIT_MAX)
-}
 
 /// Defines where a request may be sent again after an attempt that a node may have executed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +62,7 @@ pub(crate) struct Call {
     repetition: Option<Repetition>,
     retry: RetryPolicy,
     /// The time limit for all attempts together. `None`: the client's default applies.
-    timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 impl Call {
@@ -108,104 +102,74 @@ enum FailureKind {
     /// Any node may get the request again.
     NotExecuted,
     MaybeExecuted,
-    /// The client's time limit has passed. The node may have executed the request, but a retry need not stay with it.
+    /// No response came in time, or one of the wrong kind. The node may have executed the request, but a retry need not stay
+    /// with it.
     NoResponse,
 }
 
 impl ClientInner {
-    /// Sends `call`, and returns the first frame of the response. More frames may follow on the returned connection.
-    pub async fn call(&self, call: &Call) -> Result<(Frame, Lease), Error> {
-        let limit = call.timeout.unwrap_or(self.limits.timeout);
-        let deadline = deadline_after(limit);
+    /// Sends `call` until `read` accepts the first frame of a response. More frames may follow on the returned connection.
+    pub async fn call<T>(
+        &self,
+        call: &Call,
+        deadline: Deadline,
+        read: impl Fn(Frame) -> Result<T, String>,
+    ) -> Result<(T, Lease), Error> {
+        if deadline.has_passed() {
+            return Err(deadline.error(Fate::NotDone));
+        }
         let mut pinned_node: Option<usize> = None;
-        let (mut in_doubt, mut attempt, mut last_node) = (0, 0, None);
+        let (mut in_doubt, mut silences, mut attempt, mut last_node) = (0, 0, 0, None);
         loop {
             attempt += 1;
             let index = pinned_node.unwrap_or_else(|| self.choose_node(last_node));
             last_node = Some(index);
-            let result = self.attempt(&self.nodes[index], call, in_doubt, deadline, limit).await;
+            let node = &self.nodes[index];
+            let request = node.begin_request();
+            let result =
+                send_once(node, call, in_doubt, self.patience(deadline, attempt, silences), &read).await;
+            request.end();
             let (error, kind) = match result {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
+            silences += usize::from(matches!(error, Error::TimedOut { after: Some(_), .. }));
             let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
             in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
             let may_leave = call.repetition.is_some() && in_doubt > 1;
             let must_stay =
                 kind == FailureKind::MaybeExecuted && call.retry == RetryPolicy::PreferSameNode && !may_leave;
             pinned_node = must_stay.then_some(index);
-            let pause = self.pause(attempt);
+            // The client gives the nodes some time to recover, unless another one is available.
+            let has_other_node = !must_stay
+                && (attempt as usize) < self.nodes.len()
+                && self.nodes.iter().any(|node| node.backoff().is_zero());
+            let pause = if has_other_node { Duration::ZERO } else { self.pause(attempt) };
             let can_retry = match kind {
                 FailureKind::Permanent => false,
                 FailureKind::NotExecuted => true,
                 FailureKind::MaybeExecuted | FailureKind::NoResponse => call.retry != RetryPolicy::Never,
             };
-            let is_exhausted = attempt >= self.limits.attempts || deadline_after(pause) >= deadline;
+            let is_exhausted = attempt >= self.limits.attempts || instant_after(pause) >= deadline.at;
             if !can_retry || is_exhausted {
                 return Err(if in_doubt > 0 { error.with_unknown_fate() } else { error });
             }
-            // If another node is available, the client tries it without a pause. Otherwise it gives the nodes some time
-            // to recover.
-            let has_other_node =
-                pinned_node.is_none() && self.nodes.iter().any(|node| node.backoff().is_zero());
-            if !(has_other_node && attempt < self.nodes.len().try_into().unwrap_or(u32::MAX)) {
+            if !has_other_node {
                 sleep(pause).await;
             }
         }
     }
 
-    /// The response must be a single frame.
-    pub async fn call_single(&self, call: &Call) -> Result<Frame, Error> {
-        let (frame, lease) = self.call(call).await?;
-        lease.release();
-        Ok(frame)
-    }
-
-    async fn attempt(
-        &self,
-        node: &Arc<Node>,
-        call: &Call,
-        in_doubt: u32,
-        deadline: Instant,
-        limit: Duration,
-    ) -> Result<(Frame, Lease), Failure> {
-        let _request = node.begin_request();
-        let name = || node.address.clone();
-        let until = deadline.min(deadline_after(self.limits.attempt_timeout));
-        let unreachable = |why| (Error::Unreachable { node: name(), why }, FailureKind::NotExecuted);
-        let mut lease = node.lease(until).await.map_err(|error| match error {
-            ConnectError::Unreachable(error) => unreachable(error.to_string()),
-            ConnectError::AllInUse => unreachable("all connections to it are in use".to_owned()),
-            ConnectError::Rejected(why) => (Error::NotLetIn { node: name(), why }, FailureKind::Permanent),
-            ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
-        })?;
-        let sent = async {
-            lease.connection.send(&call.frame(in_doubt)).await?;
-            lease.connection.receive().await
-        };
-        match timeout_at(until, sent).await {
-            Ok(Ok(Frame { code: code::ERROR_RESP, body })) => {
-                let failure = classify_error(&error_text(body), call);
-                // The node may close the connection after an error. The client notices that when it uses the connection
-                // again.
-                lease.release();
-                Err(failure)
-            }
-            Ok(Ok(frame)) => Ok((frame, lease)),
-            Ok(Err(source)) => {
-                let kind = match source.kind() {
-                    io::ErrorKind::InvalidData => FailureKind::Permanent,
-                    _ => FailureKind::MaybeExecuted,
-                };
-                if !lease.is_reused {
-                    node.mark_failed();
-                }
-                Err((Error::Broken { node: name(), source, fate: call.fate() }, kind))
-            }
-            Err(_) => {
-                node.mark_failed();
-                Err((Error::TimedOut { after: Some(limit), fate: call.fate() }, FailureKind::NoResponse))
-            }
+    /// `silences` counts the earlier attempts that have timed out.
+    fn patience(&self, deadline: Deadline, attempt: u32, silences: usize) -> Patience {
+        let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
+        Patience {
+            deadline,
+            connect: self
+                .limits
+                .connect_timeout
+                .or(has_other_node(attempt as usize).then_some(CONNECT_TIMEOUT)),
+            silence: self.limits.attempt_timeout.or(has_other_node(silences + 1).then_some(ATTEMPT_TIMEOUT)),
         }
     }
 
@@ -235,6 +199,49 @@ impl ClientInner {
     }
 }
 
+async fn send_once<T>(
+    node: &Arc<Node>,
+    call: &Call,
+    in_doubt: u32,
+    patience: Patience,
+    read: &impl Fn(Frame) -> Result<T, String>,
+) -> Result<(T, Lease), Failure> {
+    let name = || node.address.clone();
+    let unreachable = |why| (Error::Unreachable { node: name(), why }, FailureKind::NotExecuted);
+    let mut lease = node.lease(patience).await.map_err(|error| match error {
+        ConnectError::Unreachable(error) => unreachable(error.to_string()),
+        ConnectError::AllInUse => unreachable("all connections to it are in use".to_owned()),
+        ConnectError::Rejected(why) => (Error::NotLetIn { node: name(), why }, FailureKind::Permanent),
+        ConnectError::Overloaded(text) => (Error::Overloaded(text), FailureKind::NotExecuted),
+    })?;
+    let fate = call.fate();
+    let error = match lease.connection.exchange(&call.frame(in_doubt), patience).await {
+        Ok(Frame { code: code::ERROR_RESP, body }) => {
+            let text = error_text(body);
+            if !ends_connection(&text) {
+                lease.release();
+            }
+            return Err(classify_error(&text, call));
+        }
+        Ok(frame) => match read(frame) {
+            Ok(response) => return Ok((response, lease)),
+            Err(what) => Error::Protocol { what, fate },
+        },
+        Err(source) if source.kind() == io::ErrorKind::TimedOut => patience.error(fate),
+        Err(source) if source.kind() == io::ErrorKind::InvalidData => {
+            Error::Broken { node: name(), source, fate }
+        }
+        Err(source) => {
+            if !lease.is_reused {
+                node.mark_failed();
+            }
+            return Err((Error::Broken { node: name(), source, fate }, FailureKind::MaybeExecuted));
+        }
+    };
+    node.mark_failed();
+    Err((error, FailureKind::NoResponse))
+}
+
 fn classify_error(text: &str, call: &Call) -> Failure {
     let error = crate::error::parse_error(text, call.fate());
     let kind = match &error {
@@ -242,6 +249,7 @@ fn classify_error(text: &str, call: &Call) -> Failure {
         // A coordinator whose store has failed has not sent the write to any replica.
         Error::Failed { text, .. } if text == "the coordinator's store failed" => FailureKind::NotExecuted,
         Error::Failed { text, .. } if text == "the node is stopping" => FailureKind::MaybeExecuted,
+        Error::Failed { text, .. } if text == "insufficient_vnodes_available" => FailureKind::NotExecuted,
         Error::TimedOut { .. } | Error::QuorumUnmet { .. } => FailureKind::MaybeExecuted,
         _ => FailureKind::Permanent,
     };

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_riak::pb::code;
@@ -12,7 +13,8 @@ use cartwheel_riak::pb::message::{CodedMessage, RpbGetServerInfoResp};
 use crate::bucket::{Bucket, BucketType};
 use crate::builder::{Builder, Limits};
 use crate::call::Call;
-use crate::error::{Error, Fate};
+use crate::deadline::Deadline;
+use crate::error::Error;
 use crate::node::Node;
 use crate::request_id::RequestId;
 
@@ -20,6 +22,8 @@ use crate::request_id::RequestId;
 #[derive(Clone)]
 pub struct Client {
     pub(crate) inner: Arc<ClientInner>,
+    /// This is set in the copy that a call with several requests makes for itself.
+    deadline: Option<Deadline>,
 }
 
 pub(crate) struct ClientInner {
@@ -61,7 +65,7 @@ impl Client {
         if tokio::runtime::Handle::try_current().is_ok() && !crate::simulation::is_running() {
             tokio::spawn(close_idle(Arc::downgrade(&inner)));
         }
-        Self { inner }
+        Self { inner, deadline: None }
     }
 
     /// Returns a handle for a bucket of the type `default`.
@@ -91,6 +95,7 @@ impl Client {
         let limits = Limits { attempts: 1, ..limits.clone() };
         Self {
             inner: Arc::new(ClientInner { nodes, limits, named_writes: *named_writes, selections: 0.into() }),
+            deadline: None,
         }
     }
 
@@ -111,14 +116,33 @@ impl Client {
         self.inner.nodes.iter().map(|node| node.idle()).collect()
     }
 
+    /// Returns a client whose requests all end within `timeout` from now, or within the default.
+    pub(crate) fn within(&self, timeout: Option<Duration>) -> Self {
+        Self { inner: Arc::clone(&self.inner), deadline: Some(self.deadline(timeout)) }
+    }
+
+    pub(crate) fn deadline(&self, timeout: Option<Duration>) -> Deadline {
+        self.deadline.unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
+    }
+
+    /// The response must be a single frame.
+    pub(crate) async fn request_with<T>(
+        &self,
+        call: &Call,
+        read: impl Fn(Frame) -> Result<T, String>,
+    ) -> Result<T, Error> {
+        let (response, lease) = self.inner.call(call, self.deadline(call.timeout), read).await?;
+        lease.release();
+        Ok(response)
+    }
+
     pub(crate) async fn request<A: CodedMessage + Default>(&self, call: &Call) -> Result<A, Error> {
-        decode(self.inner.call_single(call).await?, call.fate())
+        self.request_with(call, decode).await
     }
 
     /// Sends a request whose response has no content, only the message code `expected`.
     pub(crate) async fn request_ack(&self, call: &Call, expected: u8) -> Result<(), Error> {
-        let Frame { code, .. } = self.inner.call_single(call).await?;
-        if code == expected { Ok(()) } else { Err(unexpected_code(code, expected, call.fate())) }
+        self.request_with(call, |frame| expect_code(&frame, expected)).await
     }
 
     /// Returns the encoded id for a write. `None`: the nodes do not remember ids.
@@ -134,15 +158,18 @@ impl fmt::Debug for Client {
     }
 }
 
-pub(crate) fn decode<A: CodedMessage + Default>(Frame { code, body }: Frame, fate: Fate) -> Result<A, Error> {
-    if code != A::CODE {
-        return Err(unexpected_code(code, A::CODE, fate));
-    }
-    A::decode(body).map_err(|error| Error::Protocol { what: error.to_string(), fate })
+pub(crate) fn decode<A: CodedMessage + Default>(frame: Frame) -> Result<A, String> {
+    expect_code(&frame, A::CODE)?;
+    A::decode(frame.body).map_err(|error| error.to_string())
 }
 
-fn unexpected_code(code: u8, expected: u8, fate: Fate) -> Error {
-    Error::Protocol { what: format!("expected message {expected}, but got {code}"), fate }
+fn expect_code(&Frame { code, .. }: &Frame, expected: u8) -> Result<(), String> {
+    if code == expected { Ok(()) } else { Err(format!("expected message {expected}, but got {code}")) }
+}
+
+/// A node must name the key that it has generated.
+pub(crate) fn written_key(asked: Option<&Bytes>, generated: Option<&Bytes>) -> Result<Bytes, String> {
+    asked.or(generated).cloned().ok_or_else(|| "the generated key is missing".to_owned())
 }
 
 /// Closes connections that have been unused for too long. It ends when the client is dropped.
@@ -151,6 +178,6 @@ async fn close_idle(client: Weak<ClientInner>) {
         let pause = inner.limits.idle_timeout / 2;
         inner.nodes.iter().for_each(|node| node.close_idle());
         drop(inner);
-        tokio::time::sleep(pause.max(std::time::Duration::from_millis(10))).await;
+        tokio::time::sleep(pause.max(Duration::from_millis(10))).await;
     }
 }

@@ -15,13 +15,19 @@ use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::runtime::{self, Handle};
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
+use crate::deadline::Patience;
 use crate::error::{Error, Fate, parse_error};
 use crate::simulation;
 
 /// A longer response violates the protocol.
 const FRAME_BYTES_MAX: usize = 1 << 30;
+/// If the kernel took megabytes at once, a slow link would look like a silent node.
+#[cfg(target_os = "linux")]
+const UNSENT_BYTES_MAX: u32 = 32 << 10;
 
 #[allow(missing_docs, reason = "only a hidden module exports it")]
 pub trait Transport: AsyncRead + AsyncWrite + Send + Sync + Unpin {}
@@ -52,53 +58,95 @@ impl From<io::Error> for ConnectError {
     }
 }
 
+/// A connection works only where it was opened. A forked process would read the responses of its parent, and a socket wakes its
+/// task only while its own runtime runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Owner {
+    pub process: u32,
+    runtime: runtime::Id,
+}
+
+impl Owner {
+    pub fn current() -> Self {
+        Self { process: std::process::id(), runtime: Handle::current().id() }
+    }
+}
+
 pub(crate) struct Connection {
     stream: Box<dyn Transport>,
     buffer: BytesMut,
+    pub owner: Owner,
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        // A forked process shares the event queue of its parent. To drop the socket would take it out of that queue.
+        if self.owner.process != std::process::id() {
+            std::mem::forget(self.take_stream());
+        }
+    }
 }
 
 impl Connection {
     /// `address` is `host:port`. The function also authenticates, if the node requires it.
-    pub async fn open(address: &str, credentials: Option<&Credentials>) -> Result<Self, ConnectError> {
+    pub async fn open(
+        address: &str,
+        credentials: Option<&Credentials>,
+        patience: Patience,
+    ) -> Result<Self, ConnectError> {
         if let Some(connecting) = simulation::connect(address) {
-            return Ok(Self { stream: connecting.await?, buffer: BytesMut::new() });
+            return Ok(Self::new(connecting.await?));
         }
         let tcp = TcpStream::connect(address).await?;
         tcp.set_nodelay(true)?;
-        let plain = Self { stream: Box::new(tcp), buffer: BytesMut::new() };
+        #[cfg(target_os = "linux")]
+        let _ = socket2::SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+        let plain = Self::new(Box::new(tcp));
         match credentials {
             None => Ok(plain),
-            Some(credentials) => plain.authenticate(address, credentials).await,
+            Some(credentials) => plain.authenticate(address, credentials, patience).await,
         }
     }
 
-    async fn authenticate(mut self, address: &str, credentials: &Credentials) -> Result<Self, ConnectError> {
-        self.send(&encode_empty(code::START_TLS)).await?;
-        self.expect(code::START_TLS).await?;
+    fn new(stream: Box<dyn Transport>) -> Self {
+        Self { stream, buffer: BytesMut::new(), owner: Owner::current() }
+    }
+
+    fn take_stream(&mut self) -> Box<dyn Transport> {
+        std::mem::replace(&mut self.stream, Box::new(tokio::io::empty()))
+    }
+
+    async fn authenticate(
+        mut self,
+        address: &str,
+        credentials: &Credentials,
+        patience: Patience,
+    ) -> Result<Self, ConnectError> {
+        self.expect(&encode_empty(code::START_TLS), code::START_TLS, patience).await?;
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name
             .map_err(|error| ConnectError::Rejected(format!("{host:?} is not a valid host name: {error}")))?;
-        let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.stream).await;
+        let tls = TlsConnector::from(Arc::clone(&credentials.tls)).connect(name, self.take_stream()).await;
         let tls = tls.map_err(|error| match error.get_ref().is_some_and(|it| it.is::<rustls::Error>()) {
             true => ConnectError::Rejected(format!("TLS: {error}")),
             false => ConnectError::Unreachable(error),
         })?;
-        let mut encrypted = Self { stream: Box::new(tls), buffer: BytesMut::new() };
+        let mut encrypted = Self::new(Box::new(tls));
         let mut auth = BytesMut::new();
         let (user, password) = (credentials.user.clone(), credentials.password.clone());
         frame::put(&mut auth, &RpbAuthReq { user: user.into(), password: password.into() });
-        encrypted.send(&auth).await?;
-        encrypted.expect(code::AUTH_RESP).await?;
+        encrypted.expect(&auth, code::AUTH_RESP, patience).await?;
         Ok(encrypted)
     }
 
-    async fn expect(&mut self, expected: u8) -> Result<(), ConnectError> {
-        let Frame { code, body } = self.receive().await.map_err(|error| match error.kind() {
-            // With TLS 1.3, a node reports only now that it has rejected the client's certificate.
-            io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
-            _ => ConnectError::Unreachable(error),
-        })?;
+    async fn expect(&mut self, request: &[u8], expected: u8, patience: Patience) -> Result<(), ConnectError> {
+        let Frame { code, body } =
+            self.exchange(request, patience).await.map_err(|error| match error.kind() {
+                // With TLS 1.3, a node reports only now that it has rejected the client's certificate.
+                io::ErrorKind::InvalidData => ConnectError::Rejected(format!("TLS: {error}")),
+                _ => ConnectError::Unreachable(error),
+            })?;
         if code == expected {
             return Ok(());
         }
@@ -113,18 +161,38 @@ impl Connection {
         })
     }
 
-    /// The frames must be complete.
-    pub async fn send(&mut self, frames: &[u8]) -> io::Result<()> {
-        self.stream.write_all(frames).await?;
-        self.stream.flush().await
+    /// Sends a frame, and returns the first frame of the response.
+    pub async fn exchange(&mut self, request: &[u8], patience: Patience) -> io::Result<Frame> {
+        let began = Instant::now();
+        match self.send(request, patience).await {
+            // The slower the link is, the longer the end of the request stays in its buffers.
+            Ok(()) => {
+                let silence = patience.silence.map(|it| it.saturating_add(began.elapsed()));
+                self.receive(Patience { silence, ..patience }).await
+            }
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => Err(error),
+            // A node may refuse a request, and hang up, before it has all of it.
+            Err(error) => {
+                self.receive(patience).await.ok().filter(|it| it.code == code::ERROR_RESP).ok_or(error)
+            }
+        }
     }
 
-    pub async fn receive(&mut self) -> io::Result<Frame> {
+    async fn send(&mut self, mut request: &[u8], patience: Patience) -> io::Result<()> {
+        while !request.is_empty() {
+            if patience.wait(self.stream.write_buf(&mut request)).await?? == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
+            }
+        }
+        patience.wait(self.stream.flush()).await?
+    }
+
+    pub async fn receive(&mut self, patience: Patience) -> io::Result<Frame> {
         loop {
             let frame = frame::take(&mut self.buffer, FRAME_BYTES_MAX);
             match frame.map_err(|error| describe_frame_error(&self.buffer, error))? {
                 Some(frame) => return Ok(frame),
-                None if self.stream.read_buf(&mut self.buffer).await? == 0 => {
+                None if patience.wait(self.stream.read_buf(&mut self.buffer)).await?? == 0 => {
                     return Err(io::ErrorKind::UnexpectedEof.into());
                 }
                 None => {}

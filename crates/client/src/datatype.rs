@@ -4,7 +4,8 @@
 //! value.
 //!
 //! Removals (of an element or a field, and disabling a flag) affect only what the client has *read*. They need the context of a
-//! read, which the handle keeps. If it has no context, `store` reads the value before it sends a removal.
+//! read, which the handle keeps. It comes with each value that `fetch` or `store` returns. If the program has never called
+//! `fetch`, and removes something that the handle has not seen, `store` reads the value first.
 
 mod kind;
 mod map;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cartwheel_riak::Fill;
-use cartwheel_riak::pb::message::{DtFetchReq, DtFetchResp, DtUpdateReq, DtUpdateResp, DtValue};
+use cartwheel_riak::pb::message::{DtFetchReq, DtFetchResp, DtOp, DtUpdateReq, DtUpdateResp, DtValue};
 
 pub use self::kind::{CounterKind, GSetKind, HllKind, Kind, MapKind, SetKind};
 pub use self::map::{FieldType, MapOps, MapValue};
@@ -23,8 +24,10 @@ pub use self::ops::{CounterOps, ElementOps, FlagOps, RegisterOps, SetOps};
 
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
+use crate::client::{Client, decode, written_key};
 use crate::error::{Error, Fate};
 use crate::options::setters;
+use crate::request_id::RequestId;
 
 /// A signed 64-bit number. Concurrent updates are added up.
 pub type Counter = DataType<CounterKind>;
@@ -45,7 +48,9 @@ pub struct DataType<K: Kind> {
     last_value: Option<K::Value>,
     context: Option<Bytes>,
     homes: Option<u32>,
+    is_fetched: bool,
     pending: K::Ops,
+    pending_id: Option<RequestId>,
     /// An update that was sent, but may not have been done. The next [`store`](Self::store) sends it again with the same id
     /// before anything else.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
@@ -105,7 +110,9 @@ impl<K: Kind> DataType<K> {
             last_value: None,
             context: None,
             homes: None,
+            is_fetched: false,
             pending: K::Ops::default(),
+            pending_id: None,
             unconfirmed: None,
             message: Options::default(),
             timeout: None,
@@ -133,9 +140,16 @@ impl<K: Kind> DataType<K> {
         &mut self.pending
     }
 
+    /// Sets the id of the next update that [`store`](Self::store) sends. A program needs this to repeat an increment with another
+    /// handle, for example after its own restart. Two different updates need two ids.
+    pub fn request_id(&mut self, id: RequestId) -> &mut Self {
+        self.pending_id = Some(id);
+        self
+    }
+
     /// Discards the pending operations, and any update that was sent but may not have been done.
     pub fn discard(&mut self) {
-        (self.pending, self.unconfirmed) = (K::Ops::default(), None);
+        (self.pending, self.pending_id, self.unconfirmed) = (K::Ops::default(), None, None);
     }
 
     setters! {
@@ -154,7 +168,7 @@ impl<K: Kind> DataType<K> {
         /// Sets PW: the number of the key's homes that must be among the replicas that stored an update.
         #[must_use]
         pw: quorum,
-        /// Sets the time limit for each request, including all attempts.
+        /// Sets the time limit for each `fetch` or `store`, including all its requests and attempts.
         #[must_use]
         timeout: timeout,
         /// Sets the time after an update at which the whole value expires, rounded up to whole seconds. With zero it never does.
@@ -168,11 +182,13 @@ impl<K: Kind> DataType<K> {
     ///
     /// It fails like a [`Get`](crate::Get), and with [`Error::WrongType`] if the bucket has another data type.
     pub async fn fetch(&mut self) -> Result<Option<&K::Value>, Error> {
-        self.read(Fill::Default).await
+        self.read(&self.bucket.client.clone(), Fill::Default).await?;
+        self.is_fetched = true;
+        Ok(self.last_value.as_ref())
     }
 
-    async fn read(&mut self, fill: Fill) -> Result<Option<&K::Value>, Error> {
-        let Some(key) = self.key.clone() else { return Ok(None) };
+    async fn read(&mut self, client: &Client, fill: Fill) -> Result<(), Error> {
+        let Some(key) = self.key.clone() else { return Ok(()) };
         let message = DtFetchReq {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
@@ -185,7 +201,7 @@ impl<K: Kind> DataType<K> {
             ..DtFetchReq::default()
         };
         let call = Call::new(&message, RetryPolicy::Read, self.timeout);
-        let response: DtFetchResp = self.bucket.client.request(&call).await?;
+        let response: DtFetchResp = client.request(&call).await?;
         let kind = response.data_type;
         if kind != K::TYPE as i32 {
             let wanted = K::TYPE;
@@ -194,7 +210,7 @@ impl<K: Kind> DataType<K> {
         self.context = response.context;
         self.homes = response.homes;
         self.last_value = response.value.map(K::value);
-        Ok(self.last_value.as_ref())
+        Ok(())
     }
 
     /// Sends the pending operations, and returns the resulting value. Either all of the operations are done or none. Without
@@ -214,8 +230,9 @@ impl<K: Kind> DataType<K> {
     /// does not keep operations that may have been done and must not be done twice. The program then has to find out whether
     /// they were done.
     pub async fn store(&mut self) -> Result<Option<&K::Value>, Error> {
+        let client = self.bucket.client.within(self.timeout);
         if let Some((message, retry)) = self.unconfirmed.clone() {
-            match self.send(&message, retry).await {
+            match self.send(&client, &message, retry).await {
                 // That error would claim that the pending operations were done too.
                 Err(Error::CounterTooLarge(_)) if K::op(&self.pending).is_some() => {}
                 // If this attempt did nothing, an earlier one may still have been executed.
@@ -227,55 +244,79 @@ impl<K: Kind> DataType<K> {
                 "the increments of a counter add up to {sum}, which does not fit into 64 bits"
             )));
         }
-        if let Some(op) = K::op(&self.pending) {
-            if K::removes(&self.pending) && self.context.is_none() {
-                self.read(Fill::Never).await?;
-            }
-            // Nodes that do not remember the ids of writes would count an increment for each attempt, and generate a new key.
-            let remembers_ids = self.bucket.client.inner.named_writes;
-            let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
-            let retry = if is_repeatable { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
-            let message = DtUpdateReq {
-                bucket: self.bucket.name.clone(),
-                bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
-                key: self.key.clone(),
-                context: self.context.clone(),
-                op,
-                w: self.message.w,
-                dw: self.message.dw,
-                pw: self.message.pw,
-                ttl: self.message.ttl,
-                // Riak KV 3.2.3 crashes if it has to return the value of a set that only grows.
-                return_body: Some(K::SHOWN_BY_RIAK || remembers_ids),
-                timeout: self.message.timeout,
-                request_id: self.bucket.client.write_id(None),
-                ..DtUpdateReq::default()
-            };
-            let pending = std::mem::take(&mut self.pending);
-            // Set this before sending, because the caller may drop this future before the response arrives.
-            self.unconfirmed = (retry != RetryPolicy::Never).then(|| (message.clone(), retry));
-            if let Err(error) = self.send(&message, retry).await {
-                if error.fate() == Fate::NotDone {
-                    (self.pending, self.unconfirmed) = (pending, None);
-                }
-                return Err(error);
-            }
-        } else if self.last_value.is_none() {
-            self.fetch().await?;
+        match K::op(&self.pending) {
+            Some(op) => self.send_pending(&client, op).await?,
+            None if self.last_value.is_none() => self.read(&client, Fill::Default).await?,
+            None => {}
         }
         Ok(self.last_value.as_ref())
     }
 
+    fn needs_context(&self) -> bool {
+        match self.context {
+            None => K::removes(&self.pending),
+            Some(_) => !self.is_fetched && K::removes_unseen(&self.pending, self.last_value.as_ref()),
+        }
+    }
+
+    async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
+        // A node would take it for a quorum that is not set.
+        if self.message.w == Some(0) {
+            return Err(Error::Refused("w is 0, but a quorum must be at least 1".to_owned()));
+        }
+        if self.needs_context() {
+            self.read(client, Fill::Never).await?;
+        }
+        // Nodes that do not remember the ids of writes would count an increment for each attempt, and generate a new key.
+        let remembers_ids = self.bucket.client.inner.named_writes;
+        let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
+        let retry = if is_repeatable { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
+        let message = DtUpdateReq {
+            bucket: self.bucket.name.clone(),
+            bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
+            key: self.key.clone(),
+            context: self.context.clone(),
+            op,
+            w: self.message.w,
+            dw: self.message.dw,
+            pw: self.message.pw,
+            ttl: self.message.ttl,
+            // Riak KV 3.2.3 crashes if it has to return the value of a set that only grows.
+            return_body: Some(K::SHOWN_BY_RIAK || remembers_ids),
+            timeout: self.message.timeout,
+            request_id: client.write_id(self.pending_id),
+            ..DtUpdateReq::default()
+        };
+        let pending = std::mem::take(&mut self.pending);
+        let id = self.pending_id.take();
+        // Set this before sending, because the caller may drop this future before the response arrives.
+        self.unconfirmed = (retry != RetryPolicy::Never).then(|| (message.clone(), retry));
+        self.send(client, &message, retry).await.inspect_err(|error| {
+            if error.fate() == Fate::NotDone {
+                (self.pending, self.pending_id, self.unconfirmed) = (pending, id, None);
+            }
+        })
+    }
+
     /// A successful response confirms that the update was done.
-    async fn send(&mut self, message: &DtUpdateReq, retry: RetryPolicy) -> Result<(), Error> {
+    async fn send(
+        &mut self,
+        client: &Client,
+        message: &DtUpdateReq,
+        retry: RetryPolicy,
+    ) -> Result<(), Error> {
         let call = Call::new(message, retry, self.timeout);
-        let response = self.bucket.client.request(&call).await;
+        let read = |frame| {
+            let response: DtUpdateResp = decode(frame)?;
+            Ok((written_key(message.key.as_ref(), response.key.as_ref())?, response))
+        };
+        let response = client.request_with(&call, read).await;
         if matches!(response, Err(Error::CounterTooLarge(_))) {
             (self.unconfirmed, self.last_value) = (None, None);
         }
-        let response: DtUpdateResp = response?;
+        let (key, response) = response?;
         self.unconfirmed = None;
-        self.key = self.key.take().or(response.key);
+        self.key = Some(key);
         if message.return_body == Some(true) {
             self.context = response.context;
             self.last_value = Some(K::value(DtValue {
@@ -287,7 +328,7 @@ impl<K: Kind> DataType<K> {
             }));
         } else {
             // The update is done; only the read can fail now.
-            self.fetch().await.map_err(Error::with_unknown_fate)?;
+            self.read(client, Fill::Default).await.map_err(Error::with_unknown_fate)?;
         }
         Ok(())
     }

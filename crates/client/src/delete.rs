@@ -4,7 +4,6 @@ use bytes::Bytes;
 use cartwheel_riak::Fill;
 use cartwheel_riak::pb::code;
 use cartwheel_riak::pb::message::{RpbDelReq, RpbGetReq, RpbGetResp};
-use tokio::time::Instant;
 
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
@@ -21,6 +20,8 @@ pub struct Delete {
     message: RpbDelReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
+    /// The read of a missing key has no context.
+    follows_read: bool,
 }
 
 impl Delete {
@@ -31,7 +32,7 @@ impl Delete {
             key,
             ..RpbDelReq::default()
         };
-        Self { bucket, message, timeout: None, id: None }
+        Self { bucket, message, timeout: None, id: None, follows_read: false }
     }
 
     setters! {
@@ -57,9 +58,11 @@ impl Delete {
     }
 
     /// Sets the context of the caller's last read. The delete removes only the versions that this context covers; later writes
-    /// of other clients stay. Without a context, the client reads the key first, and the delete removes what that read found.
+    /// of other clients stay. `None` is the context of a missing key, and covers nothing. If this method is not called, the
+    /// client reads the key first, and the delete removes what that read found.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {
         self.message.vclock = context.into().map(|context| context.0);
+        self.follows_read = true;
         self
     }
 
@@ -79,7 +82,10 @@ impl Delete {
     /// [`Error::fate`] tells whether the key may have been deleted. Deleting a missing key is not an error.
     pub async fn send(mut self) -> Result<(), Error> {
         if self.message.vclock.is_none() {
-            let started_at = Instant::now();
+            if self.follows_read {
+                return Ok(());
+            }
+            self.bucket = self.bucket.within(self.timeout);
             self.message.vclock = match self.read_context().await {
                 Ok(None) => return Ok(()),
                 Ok(context) => context,
@@ -87,10 +93,8 @@ impl Delete {
                 Err(Error::Denied(_) | Error::Refused(_) | Error::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };
-            let limit = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
-            self.timeout = Some(limit.saturating_sub(started_at.elapsed()));
         }
-        let Self { bucket, mut message, timeout, id } = self;
+        let Self { bucket, mut message, timeout, id, .. } = self;
         // Without a context, each attempt would delete what it finds, including later writes of other clients.
         let retry = if message.vclock.is_some() { RetryPolicy::PreferSameNode } else { RetryPolicy::Never };
         message.request_id = bucket.client.write_id(id);
@@ -117,7 +121,17 @@ impl Delete {
             fill: Some(Fill::Never.into()),
             ..RpbGetReq::default()
         };
-        let call = Call::new(&message, RetryPolicy::Read, self.timeout);
+        match self.read(&message).await {
+            // A delete is a write, so one copy is enough while R nodes cannot be reached, unless the caller insists.
+            Err(Error::QuorumUnmet { .. }) if message.r.is_none() => {
+                self.read(&RpbGetReq { r: Some(1), notfound_ok: Some(false), ..message }).await
+            }
+            result => result,
+        }
+    }
+
+    async fn read(&self, message: &RpbGetReq) -> Result<Option<Bytes>, Error> {
+        let call = Call::new(message, RetryPolicy::Read, self.timeout);
         let response: RpbGetResp = self.bucket.client.request(&call).await?;
         Ok(response.vclock)
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 mod text;
 
-pub(crate) use self::text::parse_error;
+pub(crate) use self::text::{ends_connection, parse_error};
 
 /// The reason why a request failed. [`Error::fate`] tells whether a write may have been done anyway.
 #[derive(Debug, thiserror::Error)]

@@ -69,6 +69,7 @@ mod client;
 mod connection;
 mod content;
 mod datatype;
+mod deadline;
 mod delete;
 mod error;
 mod former_names;

@@ -1,5 +1,6 @@
 //! Implements responses that consist of several messages, as streams.
 
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::task::{Context as TaskContext, Poll};
 use std::time::Duration;
@@ -11,25 +12,38 @@ use cartwheel_riak::pb::message::{
     CodedMessage, RpbListBucketsReq, RpbListBucketsResp, RpbListKeysReq, RpbListKeysResp,
 };
 use futures_util::stream::{Stream, StreamExt, TryStreamExt, iter, try_unfold};
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 
 use crate::bucket::{Bucket, BucketType};
 use crate::call::{Call, RetryPolicy};
 use crate::client::{Client, decode};
 use crate::connection::error_text;
+use crate::deadline::{Deadline, Patience};
 use crate::error::{Error, Fate, parse_error};
 use crate::node::Lease;
+use crate::options::to_milliseconds;
+
+/// A node ends a listing after this time, unless the request names another.
+const NODE_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A [`Stream`] of keys, buckets or index entries. Without the helpers of a stream library, use [`next`](Self::next) or
 /// [`all`](Self::all).
 ///
 /// The stream ends after the first error. The items before the error are valid, but others may be missing. Dropping a listing
 /// before its end closes its connection.
-pub struct Listing<T>(Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>);
+///
+/// The timeout bounds [`all`](Self::all) as a whole. In a stream, it bounds each wait for more items.
+pub struct Listing<T> {
+    items: Pin<Box<dyn Stream<Item = Result<T, Error>> + Send>>,
+    timeout: Duration,
+}
 
 impl<T: Send + Sync + 'static> Listing<T> {
-    pub(crate) fn from_parts(parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static) -> Self {
-        Self(Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()))
+    pub(crate) fn from_parts(
+        timeout: Duration,
+        parts: impl Stream<Item = Result<Vec<T>, Error>> + Send + 'static,
+    ) -> Self {
+        Self { items: Box::pin(parts.map_ok(|items| iter(items).map(Ok)).try_flatten()), timeout }
     }
 
     /// Creates a listing from the response to `call`. The response consists of messages of type `A`. `part` returns the
@@ -39,25 +53,29 @@ impl<T: Send + Sync + 'static> Listing<T> {
         call: Call,
         part: impl Fn(A) -> (Vec<T>, bool) + Send + Sync + 'static,
     ) -> Self {
+        let timeout = call.timeout.unwrap_or(client.inner.limits.timeout);
         // The state becomes `None` after the last message. It has no lease before the first one.
-        Self::from_parts(try_unfold(Some((client, call, part, None)), async |state| {
+        let parts = try_unfold(Some((client, call, part, None)), async |state| {
             let Some((client, call, part, lease)) = state else { return Ok(None) };
-            let (frame, lease) = match lease {
-                None => client.inner.call(&call).await?,
-                Some(lease) => next_frame(lease, client.inner.limits.attempt_timeout).await?,
+            let deadline = client.deadline(call.timeout);
+            let silence = client.inner.limits.attempt_timeout;
+            let (message, lease) = match lease {
+                None => client.inner.call(&call, deadline, decode).await?,
+                Some(lease) => next_message(lease, Patience { silence, ..Patience::until(deadline) }).await?,
             };
-            let (items, is_last) = part(decode(frame, Fate::NotDone)?);
+            let (items, is_last) = part(message);
             if is_last {
                 lease.release();
                 return Ok(Some((items, None)));
             }
             Ok(Some((items, Some((client, call, part, Some(lease))))))
-        }))
+        });
+        Self::from_parts(timeout, parts)
     }
 
     /// Waits for more of the response if necessary. It returns `None` at the end, and after an error.
     pub async fn next(&mut self) -> Option<Result<T, Error>> {
-        self.0.next().await
+        self.items.next().await
     }
 
     /// Collects all items in memory.
@@ -66,7 +84,8 @@ impl<T: Send + Sync + 'static> Listing<T> {
     ///
     /// It returns the first error, such as a timeout or a broken connection, and discards the items before it.
     pub async fn all(self) -> Result<Vec<T>, Error> {
-        self.0.try_collect().await
+        let deadline = Deadline::after(self.timeout);
+        timeout_at(deadline.at, self.items.try_collect()).await.map_err(|_| deadline.error(Fate::NotDone))?
     }
 }
 
@@ -74,20 +93,28 @@ impl<T> Stream for Listing<T> {
     type Item = Result<T, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut TaskContext<'_>) -> Poll<Option<Self::Item>> {
-        self.0.as_mut().poll_next(cx)
+        self.items.as_mut().poll_next(cx)
     }
 }
 
 /// Receives the next message of a response that has begun. A failure here is not retried, because another node would start
 /// from the beginning.
-async fn next_frame(mut lease: Lease, limit: Duration) -> Result<(Frame, Lease), Error> {
+async fn next_message<A: CodedMessage + Default>(
+    mut lease: Lease,
+    patience: Patience,
+) -> Result<(A, Lease), Error> {
     let fate = Fate::NotDone;
-    match timeout(limit, lease.connection.receive()).await {
-        Err(_) => Err(Error::TimedOut { after: Some(limit), fate }),
-        Ok(Err(source)) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
-        Ok(Ok(Frame { code: code::ERROR_RESP, body })) => Err(parse_error(&error_text(body), fate)),
-        Ok(Ok(frame)) => Ok((frame, lease)),
+    match lease.connection.receive(patience).await {
+        Err(source) if source.kind() == ErrorKind::TimedOut => Err(patience.error(fate)),
+        Err(source) => Err(Error::Broken { node: lease.node().to_owned(), source, fate }),
+        Ok(Frame { code: code::ERROR_RESP, body }) => Err(parse_error(&error_text(body), fate)),
+        Ok(frame) => Ok((decode(frame).map_err(|what| Error::Protocol { what, fate })?, lease)),
     }
+}
+
+/// Returns the timeout that a listing must name so that the node does not give up before the client.
+pub(crate) fn node_timeout_ms(client: &Client) -> Option<u32> {
+    Some(client.inner.limits.timeout).filter(|timeout| *timeout > NODE_TIMEOUT).map(to_milliseconds)
 }
 
 impl Bucket {
@@ -97,7 +124,7 @@ impl Bucket {
         let message = RpbListKeysReq {
             bucket: self.name.clone(),
             bucket_type: self.bucket_type.clone(),
-            ..RpbListKeysReq::default()
+            timeout: node_timeout_ms(&self.client),
         };
         let call = Call::new(&message, RetryPolicy::Read, None);
         let part = |response: RpbListKeysResp| (response.keys, response.done == Some(true));
@@ -110,7 +137,8 @@ impl BucketType {
     /// all its data.
     pub fn buckets(&self) -> Listing<Bytes> {
         let bucket_type = Some(self.name.clone()).filter(|name| name.as_ref() != b"default");
-        let message = RpbListBucketsReq { stream: Some(true), bucket_type, ..RpbListBucketsReq::default() };
+        let message =
+            RpbListBucketsReq { stream: Some(true), bucket_type, timeout: node_timeout_ms(&self.client) };
         let call = Call::new(&message, RetryPolicy::Read, None);
         let part = |response: RpbListBucketsResp| (response.buckets, response.done == Some(true));
         Listing::from_call(self.client.clone(), call, part)

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use cartwheel_riak::pb::code;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::Instant;
 
-use crate::builder::Limits;
-use crate::call::deadline_after;
-use crate::connection::{ConnectError, Connection, Credentials, encode_empty};
+use crate::builder::{CONNECT_TIMEOUT, Limits};
+use crate::connection::{ConnectError, Connection, Credentials, Owner, encode_empty};
+use crate::deadline::{Deadline, Patience, instant_after};
 
 #[cfg(test)]
 mod tests;
@@ -53,7 +53,10 @@ pub(crate) struct Lease {
 }
 
 /// Counts a request as in progress until this guard is dropped.
-pub(crate) struct RequestGuard<'a>(&'a Node);
+pub(crate) struct RequestGuard<'a> {
+    node: &'a Node,
+    has_ended: bool,
+}
 
 impl Node {
     pub fn new(address: String, credentials: Option<Credentials>, limits: &Limits) -> Self {
@@ -67,10 +70,10 @@ impl Node {
         }
     }
 
-    /// Returns a connection without a request in progress, from the pool or a new one. It gives up at `until`. It waits
-    /// if the maximum number of connections is in use.
-    pub async fn lease(self: &Arc<Self>, until: Instant) -> Result<Lease, ConnectError> {
-        let permit = timeout_at(until, Arc::clone(&self.permits).acquire_owned()).await;
+    /// Returns a connection without a request in progress, from the pool or a new one. It waits if the maximum number of
+    /// connections is in use.
+    pub async fn lease(self: &Arc<Self>, patience: Patience) -> Result<Lease, ConnectError> {
+        let permit = patience.wait(Arc::clone(&self.permits).acquire_owned()).await;
         // The semaphore is never closed, so the second error cannot occur.
         let permit = permit.map_err(|_| ConnectError::AllInUse)?.map_err(std::io::Error::other)?;
         while let Some(mut connection) = self.take_idle() {
@@ -78,10 +81,8 @@ impl Node {
                 return Ok(Lease { connection, is_reused: true, node: Arc::clone(self), _permit: permit });
             }
         }
-        let opening = Connection::open(&self.address, self.credentials.as_ref());
-        let opened = timeout_at(until, timeout(self.limits.connect_timeout, opening)).await.flatten();
-        let opened =
-            opened.unwrap_or_else(|_| Err(std::io::Error::from(std::io::ErrorKind::TimedOut).into()));
+        let opening = Connection::open(&self.address, self.credentials.as_ref(), patience);
+        let opened = patience.for_connect().wait(opening).await.unwrap_or_else(|error| Err(error.into()));
         // A connection does not prove that the node is available: the kernel accepts it even if the process hangs.
         let connection = opened.inspect_err(|error| {
             // An overloaded node still serves the connections that it has accepted, so they stay in the pool.
@@ -94,7 +95,14 @@ impl Node {
 
     fn take_idle(&self) -> Option<Connection> {
         self.close_idle();
-        self.state().idle.pop().map(|(connection, _)| connection)
+        let owner = Owner::current();
+        let idle = &mut self.state().idle;
+        let own = idle.iter().rposition(|(connection, _)| connection.owner == owner);
+        // The connections of other owners count towards the limit, so the oldest one makes room.
+        if own.is_none() && idle.len() > self.permits.available_permits() {
+            idle.remove(0);
+        }
+        Some(idle.remove(own?).0)
     }
 
     pub fn close_idle(&self) {
@@ -104,7 +112,7 @@ impl Node {
 
     pub fn begin_request(&self) -> RequestGuard<'_> {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        RequestGuard(self)
+        RequestGuard { node: self, has_ended: false }
     }
 
     pub fn load(&self) -> usize {
@@ -121,22 +129,22 @@ impl Node {
         let mut state = self.state();
         if state.ping_at.is_some_and(|at| at <= Instant::now()) {
             // The task may be dropped with its runtime, so the next ping does not depend on its end.
-            state.ping_at =
-                Some(deadline_after(self.limits.connect_timeout.saturating_mul(2).min(BACKOFF_MAX)));
+            state.ping_at = Some(instant_after(self.ping_timeout().saturating_mul(2).min(BACKOFF_MAX)));
             drop(state);
             tokio::spawn(Arc::clone(self).ping());
         }
     }
 
+    fn ping_timeout(&self) -> Duration {
+        let Limits { connect_timeout, attempt_timeout, .. } = self.limits;
+        connect_timeout.unwrap_or(CONNECT_TIMEOUT).min(attempt_timeout.unwrap_or(Duration::MAX))
+    }
+
     async fn ping(self: Arc<Self>) {
-        let limit = self.limits.connect_timeout.min(self.limits.attempt_timeout);
-        let Ok(mut lease) = self.lease(deadline_after(limit)).await else { return };
-        let response = async {
-            lease.connection.send(&encode_empty(code::PING_REQ)).await?;
-            lease.connection.receive().await
-        };
-        match timeout(limit, response).await {
-            Ok(Ok(_)) => lease.release(),
+        let patience = || Patience::until(Deadline::after(self.ping_timeout()));
+        let Ok(mut lease) = self.lease(patience()).await else { return };
+        match lease.connection.exchange(&encode_empty(code::PING_REQ), patience()).await {
+            Ok(response) if response.code == code::PING_RESP => lease.release(),
             _ => self.mark_failed(),
         }
     }
@@ -174,8 +182,20 @@ impl Lease {
     }
 }
 
+impl RequestGuard<'_> {
+    pub fn end(mut self) {
+        self.has_ended = true;
+    }
+}
+
 impl Drop for RequestGuard<'_> {
     fn drop(&mut self) {
-        self.0.requests.fetch_sub(1, Ordering::Relaxed);
+        self.node.requests.fetch_sub(1, Ordering::Relaxed);
+        // If the program always drops its requests before their timeout, nothing else would tell that the node is silent.
+        if !self.has_ended {
+            let mut state = self.node.state();
+            state.backoff = state.backoff.max(BACKOFF_MIN);
+            state.ping_at.get_or_insert_with(Instant::now);
+        }
     }
 }

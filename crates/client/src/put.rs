@@ -5,8 +5,9 @@ use cartwheel_riak::pb::message::{RpbPutReq, RpbPutResp};
 
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
+use crate::client::{decode, written_key};
 use crate::content::Content;
-use crate::error::Error;
+use crate::error::{Error, UnmetCondition};
 use crate::object::{Context, Object};
 use crate::options::{awaited, setters};
 use crate::request_id::RequestId;
@@ -19,6 +20,8 @@ pub struct Put {
     message: RpbPutReq,
     timeout: Option<Duration>,
     id: Option<RequestId>,
+    /// The read of a missing key has no context.
+    follows_read: bool,
 }
 
 /// A write returns this once enough replicas have stored it.
@@ -41,7 +44,7 @@ impl Put {
             content: content.to_request(),
             ..RpbPutReq::default()
         };
-        Self { bucket, message, timeout: None, id: None }
+        Self { bucket, message, timeout: None, id: None, follows_read: false }
     }
 
     setters! {
@@ -73,6 +76,7 @@ impl Put {
     /// context, the write adds a sibling to the existing versions.
     pub fn context(mut self, context: impl Into<Option<Context>>) -> Self {
         self.message.vclock = context.into().map(|context| context.0);
+        self.follows_read = true;
         self
     }
 
@@ -83,8 +87,8 @@ impl Put {
         self
     }
 
-    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. Like
-    /// [`if_none_match`](Self::if_none_match), the check is not atomic.
+    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If that read has found no
+    /// value, the key must still have none. Like [`if_none_match`](Self::if_none_match), the check is not atomic.
     pub fn if_not_modified(mut self) -> Self {
         self.message.if_not_modified = Some(true);
         self
@@ -102,8 +106,36 @@ impl Put {
     ///
     /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and with [`Error::Condition`]
     /// if a condition does not hold. [`Error::fate`] tells whether the value may have been written.
-    pub async fn send(self) -> Result<PutResponse, Error> {
-        let Self { bucket, mut message, timeout, id } = self;
+    pub async fn send(mut self) -> Result<PutResponse, Error> {
+        if !(self.message.if_not_modified() && self.follows_read) {
+            return self.write().await;
+        }
+        self.bucket = self.bucket.within(self.timeout);
+        if self.message.vclock.is_some() {
+            match self.clone().write().await {
+                Err(Error::Condition(UnmetCondition::NotFound)) if self.is_still_deleted().await? => {}
+                result => return result,
+            }
+        }
+        // For a node, "not modified" never holds for a key without a value.
+        self.message.if_not_modified = None;
+        self.if_none_match().write().await.map_err(|error| match error {
+            Error::Condition(_) => Error::Condition(UnmetCondition::Modified),
+            other => other,
+        })
+    }
+
+    async fn is_still_deleted(&self) -> Result<bool, Error> {
+        let Some(key) = self.message.key.clone() else { return Ok(false) };
+        match self.bucket.get(key).head().unfilled().await {
+            Ok(found) => Ok(!found.is_found() && found.context.map(|it| it.0) == self.message.vclock),
+            Err(Error::Denied(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn write(self) -> Result<PutResponse, Error> {
+        let Self { bucket, mut message, timeout, id, .. } = self;
         // Nodes that do not remember the ids of writes would generate a new key for each attempt.
         let retry = match message.key {
             None if !bucket.client.inner.named_writes => RetryPolicy::Never,
@@ -116,11 +148,14 @@ impl Put {
         if id.is_none() && message.request_id.is_some() {
             call.number_attempts(move |earlier| RpbPutReq { attempt: Some(earlier), ..message.clone() });
         }
-        let response: RpbPutResp = bucket.client.request(&call).await?;
-        Ok(PutResponse {
-            key: response.key.or(key).unwrap_or_default(),
-            object: returns_object.then(|| Object::new(response.content, response.vclock)),
-        })
+        let read = |frame| {
+            let response: RpbPutResp = decode(frame)?;
+            Ok(PutResponse {
+                key: written_key(key.as_ref(), response.key.as_ref())?,
+                object: returns_object.then(|| Object::new(response.content, response.vclock)),
+            })
+        };
+        bucket.client.request_with(&call, read).await
     }
 }
 

@@ -8,7 +8,7 @@ use futures_util::stream::try_unfold;
 use crate::bucket::Bucket;
 use crate::call::{Call, RetryPolicy};
 use crate::error::Error;
-use crate::listing::Listing;
+use crate::listing::{Listing, node_timeout_ms};
 use crate::options::setters;
 
 /// A search in a secondary index. Nothing is sent before [`entries`](Self::entries) or [`page`](Self::page).
@@ -91,13 +91,14 @@ impl Query {
             bucket_type: bucket.bucket_type.clone(),
             index: index.into(),
             qtype: kind as i32,
+            timeout: node_timeout_ms(&bucket.client),
             ..RpbIndexReq::default()
         };
         Self { bucket: bucket.clone(), message, timeout: None }
     }
 
     setters! {
-        /// Sets the time limit for each request, including all attempts.
+        /// Sets the time limit for each page, and for [`Listing::all`], including all attempts.
         timeout: timeout,
     }
 
@@ -148,13 +149,15 @@ impl Query {
     }
 
     fn read_pages(self) -> Listing<IndexEntry> {
+        let timeout = self.timeout.unwrap_or(self.bucket.client.inner.limits.timeout);
         // `next` is `Some(None)` before the first page, `Some(continuation)` if there is another page, and `None` after
         // the last one.
-        Listing::from_parts(try_unfold((self, Some(None)), async |(query, next)| {
+        let pages = try_unfold((self, Some(None)), async |(query, next)| {
             let Some(continuation) = next else { return Ok(None) };
             let page = query.page(continuation).await?;
             Ok(Some((page.entries, (query, page.continuation.map(Some)))))
-        }))
+        });
+        Listing::from_parts(timeout, pages)
     }
 }
 

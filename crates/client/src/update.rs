@@ -30,9 +30,10 @@ impl Bucket {
         C: Into<Content>,
     {
         let key = key.into();
-        let object = self.get(key.clone()).for_update().await?;
+        let bucket = self.within(None);
+        let object = bucket.get(key.clone()).for_update().await?;
         let content = change(&values(&object)).into();
-        self.put(key, content).context(object.context).return_body(true).await
+        bucket.put(key, content).context(object.context).return_body(true).await
     }
 
     /// Updates `key` like [`update`](Self::update), but starts again if another client has changed the key since it was
@@ -52,10 +53,11 @@ impl Bucket {
         C: Into<Content>,
     {
         let key = key.into();
+        let bucket = self.within(None);
         for _ in 0..ATTEMPTS_MAX {
-            let object = self.get(key.clone()).await?;
+            let object = bucket.get(key.clone()).await?;
             let content = change(&values(&object)).into();
-            let put = self.put(key.clone(), content).return_body(true);
+            let put = bucket.put(key.clone(), content).return_body(true);
             let put = if object.is_found() { put.if_not_modified() } else { put.if_none_match() };
             match put.context(object.context).await {
                 Err(Error::Condition(_)) => {}
@@ -77,9 +79,10 @@ impl Bucket {
         F: FnOnce(Vec<T>) -> T,
     {
         let key = key.into();
-        let object = self.get(key.clone()).for_update().await?;
+        let bucket = self.within(None);
+        let object = bucket.get(key.clone()).for_update().await?;
         let value = change(object.parse_json()?);
-        self.put_json(key, &value)?.context(object.context).await?;
+        bucket.put_json(key, &value)?.context(object.context).await?;
         Ok(value)
     }
 }

@@ -30,7 +30,12 @@ pub trait Kind: sealed::Seal {
     fn op(ops: &Self::Ops) -> Option<DtOp>;
     /// A removal requires a context.
     #[doc(hidden)]
-    fn removes(_: &Self::Ops) -> bool {
+    fn removes(ops: &Self::Ops) -> bool {
+        Self::removes_unseen(ops, None)
+    }
+    /// Checks whether the operations remove something that the value lacks.
+    #[doc(hidden)]
+    fn removes_unseen(_: &Self::Ops, _: Option<&Self::Value>) -> bool {
         false
     }
     /// Returns a sum of increments that the protocol cannot carry.
@@ -102,8 +107,8 @@ impl Kind for SetKind {
         ops.op().map(|op| DtOp { set_op: Some(op), ..DtOp::default() })
     }
 
-    fn removes(ops: &SetOps) -> bool {
-        ops.removes()
+    fn removes_unseen(ops: &SetOps, seen: Option<&Self::Value>) -> bool {
+        ops.removes_unseen(seen)
     }
 }
 
@@ -120,8 +125,8 @@ impl Kind for MapKind {
         ops.op().map(|op| DtOp { map_op: Some(op), ..DtOp::default() })
     }
 
-    fn removes(ops: &MapOps) -> bool {
-        ops.removes()
+    fn removes_unseen(ops: &MapOps, seen: Option<&Self::Value>) -> bool {
+        ops.removes_unseen(seen)
     }
 
     fn oversized_sum(ops: &MapOps) -> Option<i128> {

@@ -62,10 +62,20 @@ impl MapValue {
         }
         map
     }
+
+    fn has_field(&self, kind: FieldType, name: &Bytes) -> bool {
+        match kind {
+            FieldType::Counter => self.counters.contains_key(name),
+            FieldType::Set => self.sets.contains_key(name),
+            FieldType::Register => self.registers.contains_key(name),
+            FieldType::Flag => self.flags.contains_key(name),
+            FieldType::Map => self.maps.contains_key(name),
+        }
+    }
 }
 
 impl MapOps {
-    /// Selects a counter to increment. If the increments add up to 0, the field gets no update.
+    /// Selects a counter to increment. The field gets no update until it is incremented.
     pub fn counter(&mut self, name: impl Into<Bytes>) -> &mut CounterOps {
         self.counters.entry(name.into()).or_default()
     }
@@ -123,11 +133,16 @@ impl MapOps {
         counters.chain(sets).chain(registers).chain(flags).chain(maps).collect()
     }
 
-    pub(super) fn removes(&self) -> bool {
-        !self.removes.is_empty()
-            || self.sets.values().any(SetOps::removes)
-            || self.flags.values().any(|ops| ops.on == Some(false))
-            || self.maps.values().any(Self::removes)
+    pub(super) fn removes_unseen(&self, seen: Option<&MapValue>) -> bool {
+        let empty = MapValue::default();
+        let seen = seen.unwrap_or(&empty);
+        self.removes.iter().any(|(name, kind)| !seen.has_field(*kind, name))
+            || self.sets.iter().any(|(name, ops)| ops.removes_unseen(seen.sets.get(name)))
+            || self
+                .flags
+                .iter()
+                .any(|(name, ops)| ops.on == Some(false) && seen.flags.get(name) != Some(&true))
+            || self.maps.iter().any(|(name, ops)| ops.removes_unseen(seen.maps.get(name)))
     }
 
     pub(super) fn oversized_sum(&self) -> Option<i128> {
@@ -168,18 +183,18 @@ mod tests {
         let city = &address.map_op.as_ref().expect("a map").updates;
         assert_eq!(city.len(), 1, "the flag is not touched: {city:?}");
         assert_eq!(city[0].register_op.as_deref(), Some(&b"Berlin"[..]));
-        assert!(!ops.removes() && !ops.adds_up());
+        assert!(!ops.removes_unseen(None) && !ops.adds_up());
     }
 
     #[test]
     fn nested_removals_and_counters_are_detected() {
         let mut ops = MapOps::default();
         ops.map("a").map("b").flag("gift").disable();
-        assert!(ops.removes() && !ops.adds_up());
+        assert!(ops.removes_unseen(None) && !ops.adds_up());
         ops.map("a").map("b").counter("visits").increment(1);
         assert!(ops.adds_up());
         let mut ops = MapOps::default();
         ops.remove(FieldType::Set, "items");
-        assert!(ops.removes());
+        assert!(ops.removes_unseen(None));
     }
 }

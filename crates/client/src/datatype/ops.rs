@@ -3,10 +3,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cartwheel_riak::pb::message::{CounterOp, SetOp};
 
-/// The sum of the increments that have not been sent yet. A sum of 0 is not sent.
+/// The sum of the increments that have not been sent yet. A sum of 0 still creates the counter.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CounterOps {
-    by: i128,
+    by: Option<i128>,
 }
 
 /// The additions and removals that have not been sent yet. For each element, only the last call counts.
@@ -37,17 +37,17 @@ pub struct FlagOps {
 impl CounterOps {
     /// Adds `by`, which can be negative. [`store`](super::DataType::store) refuses a sum beyond the range of `i64`.
     pub fn increment(&mut self, by: i64) -> &mut Self {
-        self.by += i128::from(by);
+        *self.by.get_or_insert(0) += i128::from(by);
         self
     }
 
     pub(super) fn op(&self) -> Option<CounterOp> {
-        let by = i64::try_from(self.by).ok().filter(|by| *by != 0)?;
+        let by = i64::try_from(self.by?).ok()?;
         Some(CounterOp { increment: Some(by) })
     }
 
     pub(super) fn oversized_sum(&self) -> Option<i128> {
-        i64::try_from(self.by).is_err().then_some(self.by)
+        self.by.filter(|by| i64::try_from(*by).is_err())
     }
 }
 
@@ -76,8 +76,9 @@ impl SetOps {
         (op != SetOp::default()).then_some(op)
     }
 
-    pub(super) fn removes(&self) -> bool {
-        !self.removes.is_empty()
+    /// Checks whether an element is removed that `seen` lacks.
+    pub(super) fn removes_unseen(&self, seen: Option<&BTreeSet<Bytes>>) -> bool {
+        self.removes.iter().any(|element| !seen.is_some_and(|seen| seen.contains(element)))
     }
 }
 

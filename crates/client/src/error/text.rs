@@ -1,11 +1,12 @@
 //! Interprets the error messages of nodes. The protocol has no error codes, so clients have to look at the text.
+//! A message can quote keys, patterns and values, so its middle never decides.
 
 use super::{Error, Fate, UnmetCondition};
 
 /// The first words of a message, and the error that they stand for.
 type ErrorPrefix = (&'static str, fn(String) -> Error);
 
-const ERROR_PREFIXES: [ErrorPrefix; 28] = [
+const ERROR_PREFIXES: &[ErrorPrefix] = &[
     (cartwheel_riak::pb::CHANGE_IS_DONE, Error::CounterTooLarge),
     ("Permission denied", Error::Denied),
     ("Security is enabled", Error::Denied),
@@ -14,6 +15,8 @@ const ERROR_PREFIXES: [ErrorPrefix; 28] = [
     ("Invalid bucket type:", Error::NoSuchType),
     ("Error no bucket type", Error::NoSuchType),
     ("Operation type is", Error::WrongType),
+    ("\"Counters require bucket property", Error::WrongType),
+    ("Counters require bucket property", Error::WrongType),
     ("{precondition,{not_present", Error::NotPresent),
     ("overload", Error::Overloaded),
     ("the requests under way are too large together", Error::Overloaded),
@@ -32,13 +35,29 @@ const ERROR_PREFIXES: [ErrorPrefix; 28] = [
     ("request_id:", Error::Refused),
     ("index entry of", Error::Refused),
     ("maps are nested deeper", Error::Refused),
+    ("too many siblings", Error::Refused),
+    ("the value would take", Error::Refused),
+    ("the list is longer than", Error::Refused),
+    ("Invalid query", Error::Refused),
+    ("Invalid range query", Error::Refused),
+    ("Invalid equality query", Error::Refused),
+    ("Invalid max_results", Error::Refused),
+    ("Invalid term regular expression", Error::Refused),
+    ("Can not use term regular expression", Error::Refused),
     // After these first words, Riak also reports crashes, which can happen after a write.
     ("Error processing incoming message: vclock cannot be decoded", Error::Refused),
     ("Error processing incoming message: a message of", Error::Refused),
 ];
 
-/// Words within other messages that refuse a request.
-const REFUSALS: [&str; 2] = ["is not followed by its message", "removes already wait for"];
+/// Other messages that refuse a request begin with a number, and go on with these words.
+const REFUSALS: [&str; 2] = [" is not followed by its message", " removes already wait for"];
+
+const UNPROCESSED: &str = "Error processing incoming message: ";
+
+/// A node hangs up after these errors, but the client may send its next request before it sees that.
+pub(crate) fn ends_connection(text: &str) -> bool {
+    [UNPROCESSED, "the requests under way", "Security is enabled"].iter().any(|words| text.starts_with(words))
+}
 
 /// If the message does not say that nothing was done, the error gets `fate`.
 pub(crate) fn parse_error(text: &str, fate: Fate) -> Error {
@@ -55,13 +74,14 @@ pub(crate) fn parse_error(text: &str, fate: Fate) -> Error {
     if let Some((_, error)) = ERROR_PREFIXES.iter().find(|(prefix, _)| text.starts_with(prefix)) {
         return error(text.to_owned());
     }
-    if text.contains("is not a supported type") || text.contains("Counters require bucket property") {
+    if text.trim_end_matches(['.', '\n']).ends_with("is not a supported type") {
         return Error::WrongType(text.to_owned());
     }
+    let after_number = text.trim_start_matches(UNPROCESSED).trim_start_matches(char::is_numeric);
     // Cartwheel's own messages end with these words if nothing was done.
     if text.ends_with("nothing was done")
         || text.ends_with("is not supported")
-        || REFUSALS.iter().any(|words| text.contains(words))
+        || REFUSALS.iter().any(|words| after_number.starts_with(words))
     {
         return Error::Refused(text.to_owned());
     }
@@ -78,7 +98,7 @@ fn parse_unmet_quorum(text: &str) -> Option<(String, u32, u32)> {
 #[cfg(test)]
 mod tests {
     use cartwheel_core::listing::{ListingError, Query};
-    use cartwheel_core::{ClientError, InvalidRequest, datatype};
+    use cartwheel_core::{ClientError, InvalidRequest, Key, datatype};
     use cartwheel_riak::pb::frame::FrameError;
     use cartwheel_riak::pb::{Refusal, listing_refusal};
 
@@ -107,6 +127,10 @@ mod tests {
         assert_eq!(fate_of("overload"), Fate::NotDone);
         assert_eq!(fate_of("timeout"), Fate::Unknown);
         assert_eq!(fate_of("Error processing incoming message: error:badarg"), Fate::Unknown);
+        assert_eq!(
+            fate_of("Error processing incoming message: <<\"2 removes already wait for\">>"),
+            Fate::Unknown
+        );
     }
 
     #[test]
@@ -130,6 +154,12 @@ mod tests {
             Refusal::Failed(ClientError::Invalid(InvalidRequest::Replicas { asked: 9, n: 3 })),
             Refusal::Failed(ClientError::Refused(datatype::Refusal::TooDeep { max: 16 })),
             Refusal::Failed(ClientError::Refused(datatype::Refusal::TooManyDeferred { max: 1_024 })),
+            Refusal::Failed(ClientError::Refused(datatype::Refusal::TooLarge { bytes: 9, max: 8 })),
+            Refusal::Failed(ClientError::SiblingsTooLarge {
+                key: Key::new(b"b", b"is not a supported type"),
+                bytes: 9,
+                limit: 8,
+            }),
         ];
         for refusal in refusals {
             let error = write(&refusal.to_string());

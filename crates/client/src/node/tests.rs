@@ -13,8 +13,12 @@ use crate::error::Error;
 
 const HOUR: Duration = Duration::from_hours(1);
 
-fn soon() -> Instant {
-    Instant::now() + Duration::from_millis(10)
+fn soon() -> Patience {
+    Patience::until(Deadline::after(Duration::from_millis(10)))
+}
+
+fn late() -> Patience {
+    Patience::until(Deadline::after(HOUR))
 }
 
 /// Returns a listener that never serves its connections. The kernel accepts them, as it does for a stopped process.
@@ -25,8 +29,8 @@ async fn listen() -> TcpListener {
 const LIMITS: Limits = Limits {
     connections_max: 1,
     idle_timeout: HOUR,
-    connect_timeout: HOUR,
-    attempt_timeout: HOUR,
+    connect_timeout: Some(HOUR),
+    attempt_timeout: Some(HOUR),
     timeout: HOUR,
     attempts: 3,
     backoff: Duration::ZERO,
@@ -58,7 +62,7 @@ async fn a_node_is_avoided_if_connecting_takes_longer_than_the_request_may() {
 async fn a_node_is_not_avoided_because_all_connections_are_in_use() {
     let listener = listen().await;
     let node = node(&listener, None);
-    let _lease = node.lease(Instant::now() + HOUR).await.expect("connected");
+    let _lease = node.lease(late()).await.expect("connected");
     assert!(matches!(node.lease(soon()).await, Err(ConnectError::AllInUse)));
     assert_eq!(node.state().backoff, Duration::ZERO);
 }
@@ -68,7 +72,7 @@ async fn a_node_that_accepts_connections_but_never_responds_is_avoided_for_longe
     let listener = listen().await;
     let node = node(&listener, None);
     for factor in [1, 2, 4, 8] {
-        drop(node.lease(Instant::now() + HOUR).await.expect("connected"));
+        drop(node.lease(late()).await.expect("connected"));
         node.mark_failed();
         assert_eq!(node.state().backoff, BACKOFF_MIN * factor);
     }
@@ -102,4 +106,15 @@ async fn a_login_is_tried_again_while_too_many_passwords_wait_for_their_check() 
     assert_eq!(connections.len(), 3);
     assert!(matches!(&result, Err(Error::Overloaded(why)) if why == text), "{result:?}");
     assert_eq!(node.state().backoff, Duration::ZERO);
+}
+
+#[tokio::test]
+async fn a_forked_process_does_not_use_the_connections_of_its_parent() {
+    let listener = listen().await;
+    let node = node(&listener, None);
+    let mut inherited = node.lease(late()).await.expect("connected");
+    inherited.connection.owner.process += 1;
+    inherited.release();
+    assert!(!node.lease(late()).await.expect("connected").is_reused);
+    assert_eq!(node.idle(), 0, "the limit is one connection");
 }

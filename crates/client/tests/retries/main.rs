@@ -1,7 +1,9 @@
 //! Tests how the client handles failures that are hard to provoke with real nodes, such as lost responses, silence and refused
 //! requests. A script takes the place of the node.
 
+mod pool;
 mod scripted;
+mod timeouts;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -400,4 +402,18 @@ async fn a_numbered_write_leaves_a_node_that_is_cut_off_from_its_peers() {
     let healthy = ScriptedNode::start(|_, _| put_reply()).await;
     client(&[&cut_off, &healthy]).bucket("b").put("k", "v").await.expect("written");
     assert_eq!([&cut_off, &healthy].map(|node| put_ids(node).len()), [2, 1]);
+}
+
+#[tokio::test]
+async fn one_copy_is_enough_for_a_delete_unless_it_sets_r() {
+    let node = ScriptedNode::start(|earlier, _| match earlier {
+        0 | 1 => Reply::error("{r_val_unsatisfied,2,1}"),
+        2 => Reply::message(&RpbGetResp { vclock: Some("read".into()), ..RpbGetResp::default() }),
+        _ => Reply::bare(code::DEL_RESP),
+    });
+    let node = node.await;
+    let bucket = Client::builder().attempts(1).build([node.address()]).expect("settings").bucket("b");
+    bucket.delete("k").r(2).await.expect_err("the quorum is unmet");
+    bucket.delete("k").await.expect("deleted");
+    assert_eq!(delete_contexts(&node), [Some("read".into())]);
 }

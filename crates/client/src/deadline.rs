@@ -1,0 +1,70 @@
+//! Limits how long a call takes, and how long it waits for one node.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+use crate::error::{Error, Fate};
+
+/// The longest time that the client waits for anything. Longer durations, such as `Duration::MAX`, would overflow an
+/// [`Instant`].
+const WAIT_MAX: Duration = Duration::from_hours(24 * 365 * 30);
+
+pub(crate) fn instant_after(limit: Duration) -> Instant {
+    Instant::now() + limit.min(WAIT_MAX)
+}
+
+/// All requests and attempts of one call share this.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Deadline {
+    pub at: Instant,
+    limit: Duration,
+}
+
+impl Deadline {
+    pub fn after(limit: Duration) -> Self {
+        Self { at: instant_after(limit), limit }
+    }
+
+    pub fn has_passed(self) -> bool {
+        self.at <= Instant::now()
+    }
+
+    pub fn error(self, fate: Fate) -> Error {
+        Error::TimedOut { after: Some(self.limit), fate }
+    }
+}
+
+/// The limits of one attempt. `None`: only the deadline ends such a wait.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Patience {
+    pub deadline: Deadline,
+    pub connect: Option<Duration>,
+    /// A node may neither take nor send a byte for so long.
+    pub silence: Option<Duration>,
+}
+
+impl Patience {
+    pub fn until(deadline: Deadline) -> Self {
+        Self { deadline, connect: None, silence: None }
+    }
+
+    pub fn for_connect(self) -> Self {
+        Self { silence: self.connect.into_iter().chain(self.silence).min(), ..self }
+    }
+
+    /// Fails with [`io::ErrorKind::TimedOut`].
+    pub async fn wait<T>(&self, progress: impl Future<Output = T>) -> io::Result<T> {
+        let until = self.silence.map_or(self.deadline.at, |it| instant_after(it).min(self.deadline.at));
+        Ok(timeout_at(until, progress).await?)
+    }
+
+    /// Names the limit that has ended a wait.
+    pub fn error(&self, fate: Fate) -> Error {
+        match self.silence {
+            after @ Some(_) if !self.deadline.has_passed() => Error::TimedOut { after, fate },
+            _ => self.deadline.error(fate),
+        }
+    }
+}
