@@ -1,5 +1,8 @@
 //! Tests what a campaign tells about applications that misbehave, and that the whole client works in a simulation.
 
+#[path = "campaigns/table.rs"]
+mod table;
+
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
