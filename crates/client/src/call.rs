@@ -133,7 +133,10 @@ impl ClientInner {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            silences += usize::from(matches!(error, Error::TimedOut { after: Some(_), .. }));
+            silences += usize::from(matches!(
+                error,
+                Error::TimedOut { after: Some(_), .. } | Error::Unreachable { .. }
+            ));
             let is_in_doubt = matches!(kind, FailureKind::MaybeExecuted | FailureKind::NoResponse);
             in_doubt += u32::from(is_in_doubt && call.retry != RetryPolicy::Read);
             let may_leave = call.repetition.is_some() && in_doubt > 1;
@@ -160,7 +163,7 @@ impl ClientInner {
         }
     }
 
-    /// `silences` counts the earlier attempts that have timed out.
+    /// `silences` counts the earlier attempts whose node was silent or unreachable.
     fn patience(&self, deadline: Deadline, attempt: u32, silences: usize) -> Patience {
         let has_other_node = |tried: usize| attempt < self.limits.attempts && tried < self.nodes.len();
         Patience {

@@ -90,7 +90,7 @@ impl Delete {
                 Ok(None) => return Ok(()),
                 Ok(context) => context,
                 // The node does not show the key, for example because the user may only delete. It can still read the key itself.
-                Err(Error::Denied(_) | Error::Refused(_) | Error::Failed { .. }) => None,
+                Err(Error::Denied(_) | Error::Failed { .. }) => None,
                 Err(error) => return Err(error),
             };
         }

@@ -83,7 +83,7 @@ async fn assert_times_out<T>(call: impl IntoFuture<Output = Result<T, Error>>, l
 
 #[tokio::test(start_paused = true)]
 async fn only_the_timeout_ends_a_transfer_that_progresses() {
-    let bucket = bucket(Client::builder().attempt_timeout(2 * SECOND).attempts(1), &["chunk:1"]);
+    let bucket = bucket(Client::builder().attempt_timeout(3 * SECOND).attempts(1), &["chunk:1"]);
     bucket.put("k", VALUE.to_vec()).await.expect("written");
     bucket.get("k").await.expect("read");
     assert_times_out(bucket.put("k", VALUE.to_vec()).timeout(5 * SECOND), 5 * SECOND).await;
