@@ -26,6 +26,7 @@ pub fn judge_guarantees(observations: &Observations) -> Judgement {
             KeyKind::Siblings | KeyKind::OneValue(_) | KeyKind::Register => versions::judge(&mut court, key),
             KeyKind::Counter => data_types::judge_counter(&mut court, key),
             KeyKind::Set => data_types::judge_set(&mut court, key),
+            KeyKind::Opaque => {}
         }
     }
     observations.final_listings.iter().for_each(|listing| court.judge_listing(listing));
@@ -115,7 +116,9 @@ impl Court<'_> {
     fn finish(mut self) -> Judgement {
         let keys = &self.observations.keys;
         let is_written = keys.iter().any(|key| !key.writes.is_empty());
-        let is_unread = keys.iter().any(|key| !key.writes.is_empty() && key.final_reads.is_empty());
+        let is_unread = keys
+            .iter()
+            .any(|key| key.kind != KeyKind::Opaque && !key.writes.is_empty() && key.final_reads.is_empty());
         for (guarantee, docket) in Guarantee::ALL.into_iter().zip(self.dockets) {
             let why = match guarantee {
                 _ if !is_written => Some("no client wrote"),

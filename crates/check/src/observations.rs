@@ -86,6 +86,8 @@ pub enum KeyKind {
     Counter,
     /// An add wins over a concurrent remove.
     Set,
+    /// Clients cannot tell what the key must show. Only the judge of `Writable` rules on its writes.
+    Opaque,
 }
 
 /// One write, with all attempts of its client.

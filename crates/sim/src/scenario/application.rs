@@ -1,8 +1,19 @@
 //! Adapts a scenario to the visits of an application.
 
+use cartwheel_core::Config;
+use cartwheel_core::id::NodeId;
+use cartwheel_core::ring::Ring;
 use serde::{Deserialize, Serialize};
 
-use super::{ExpectSpec, KindSpec, Probability, RequestMix, Scenario, Span};
+use toml::{Table, Value};
+
+use super::{
+    ClusterSpec, ExpectSpec, KindSpec, Probability, RequestMix, Scenario, ScenarioError, ScenarioFile, Span,
+};
+
+/// A real node adds these two defaults to those of the core.
+const SIBLINGS_BYTES_MAX: u64 = 16 << 20;
+const TOMBSTONE_RETENTION: Span = Span::from_ms(7 * 24 * 60 * 60 * 1_000);
 
 /// An `[[app_visit]]` section. If the client is still busy at that time, it makes the visit as soon as it is free.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +31,70 @@ pub struct AppVisit {
     /// This determines the random numbers of the visit.
     #[serde(default)]
     pub seed: u32,
+}
+
+impl ClusterSpec {
+    /// Returns the defaults for applications. Timeouts and limits are those of a real node. Background work keeps the pace of the
+    /// simulator, for which the `settle` of scenarios is meant.
+    pub(crate) fn of_application(nodes: u32) -> Self {
+        let real = Config::new(NodeId(1), Ring::new(&[NodeId(1)], 64, 1).expect("one node makes a ring"));
+        Self {
+            request_timeout: Span::from_ns(real.request_timeout.as_nanos() as u64),
+            replica_timeout: Span::from_ns(real.replica_timeout.as_nanos() as u64),
+            past_entries_max: real.past_entries_max,
+            siblings_bytes_max: Some(SIBLINGS_BYTES_MAX),
+            data_type_bytes_max: real.data_type_bytes_max,
+            digest_reply_bytes_min: real.digest_reply_bytes_min.map_or(u32::MAX, |bytes| bytes as u32),
+            ..Self::of(nodes)
+        }
+    }
+}
+
+fn cluster_defaults() -> Table {
+    let mut defaults = Table::try_from(ClusterSpec::of_application(1)).expect("TOML can hold the defaults");
+    defaults.remove("nodes");
+    defaults
+}
+
+impl ScenarioFile {
+    /// Works like [`Self::parse`] and [`Scenario::for_application`], with the timeouts and limits of a real node as defaults.
+    #[doc(hidden)]
+    pub fn parse_for_application(file: &str, text: &str) -> Result<Self, ScenarioError> {
+        #[derive(Deserialize)]
+        struct Named {
+            cluster: std::collections::BTreeMap<String, serde::de::IgnoredAny>,
+        }
+        let Self { mut base, mut further } = Self::parse(file, text)?;
+        let named = cartwheel_toml::parse::<Named>(text).expect("the file has a cluster").cluster;
+        let real = ClusterSpec::of_application(base.cluster.nodes);
+        macro_rules! unless_named {
+            ($($key:ident),*) => {$(
+                if !named.contains_key(stringify!($key)) {
+                    base.cluster.$key = real.$key;
+                }
+            )*};
+        }
+        unless_named!(
+            request_timeout,
+            replica_timeout,
+            past_entries_max,
+            siblings_bytes_max,
+            data_type_bytes_max,
+            digest_reply_bytes_min
+        );
+        // A real node too retains no tombstones if it is told when to reap them.
+        let retention = if named.contains_key("reap_after") { Span::default() } else { TOMBSTONE_RETENTION };
+        further.cluster.tombstone_retention.get_or_insert(retention);
+        Ok(Self { base: base.for_application(), further })
+    }
+
+    /// Returns the text from which [`Self::parse_for_application`] reads this scenario again.
+    #[doc(hidden)]
+    pub fn to_file_for_application(&self) -> String {
+        let mut defaults = self.default_values();
+        defaults.insert("cluster".into(), Value::Table(cluster_defaults()));
+        self.text(&self.further, &defaults)
+    }
 }
 
 impl Scenario {

@@ -25,7 +25,7 @@ impl Scenario {
         self.text(&FurtherKeys::default(), &self.default_values())
     }
 
-    fn text(&self, further: &FurtherKeys, defaults: &Table) -> String {
+    pub(super) fn text(&self, further: &FurtherKeys, defaults: &Table) -> String {
         // A `Table` cannot hold integers from 2^63 on. So write the seed separately, and cap the limits, which no run
         // reaches.
         let mut scenario = Self { seed: None, ..self.clone() };
@@ -65,7 +65,7 @@ impl Scenario {
     }
 
     /// Returns the values that a file has if it contains only the required settings.
-    fn default_values(&self) -> Table {
+    pub(super) fn default_values(&self) -> Table {
         let minimum = format!(
             "name = \"\"\nabout = \"\"\nduration = \"1s\"\nsettle = \"1s\"\ncluster = {{ nodes = {} }}\n\
              workload.{} = {{ clients = 1, {} = 1, rate = 1{} }}",

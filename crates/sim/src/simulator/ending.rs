@@ -15,7 +15,7 @@ use cartwheel_core::{ClientOp, ClientRequest, Input, Quorum, ReadOptions};
 use strum::VariantArray;
 
 use self::final_reads::FinalReads;
-use self::pending_work::{STORAGE_REQUESTS, work_in_cluster};
+use self::pending_work::{EXPIRING, STORAGE_REQUESTS, work_in_cluster};
 use super::Simulator;
 use super::agenda::Event;
 use super::judging::promises;
@@ -112,7 +112,8 @@ impl Simulator<'_> {
             ("operators wait", self.operator.is_idle()),
         ];
         let waiting = users.into_iter().filter(|(_, is_idle)| !is_idle).map(|(what, _)| what.to_owned());
-        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes))
+        let is_awaited = |work: &String| self.host.is_none() || !work.ends_with(EXPIRING);
+        waiting.chain(work_in_cluster(self.scenario, &self.agenda, &self.nodes).filter(is_awaited))
     }
 
     /// Tells the oracles that no work is pending, when this is so for the first time.

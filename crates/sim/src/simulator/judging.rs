@@ -200,10 +200,10 @@ pub fn promises(scenario: &Scenario, oracle: &Oracle) -> BTreeMap<Promise, Viola
     let findings = &oracle.findings;
     let has_data_types = matches!(scenario.workload.kind, KindSpec::DataTypes { .. });
     let applies = |promise: &&Promise| match promise {
-        Promise::Merged => has_data_types,
+        Promise::Merged => has_data_types || oracle.data_types.is_of_application,
         Promise::ContextTruth | Promise::HintsSuffice => !has_data_types,
         Promise::NoUndo => !findings.one_value.is_empty(),
-        Promise::Expires => scenario.expiry.is_some(),
+        Promise::Expires => scenario.expiry.is_some() || oracle.data_types.is_of_application,
         _ => true,
     };
     Promise::VARIANTS

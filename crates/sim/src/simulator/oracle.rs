@@ -3,7 +3,9 @@
 //! The simulator tells the [`Oracle`] about every input and output of a node, every update of a disk, and every fault.
 //! Each promise is checked in its own file. The oracles also help `cartwheel-check` to explain what it finds.
 
+mod application;
 mod at_rest;
+mod change_log;
 mod client_view;
 mod cluster_snapshot;
 mod contexts;
@@ -62,6 +64,7 @@ pub use dots::NodeStart;
 pub(crate) use findings::Findings;
 
 use self::at_rest::RestOracle;
+use self::change_log::ChangeLog;
 use self::contexts::ContextOracle;
 use self::data_types::DataTypeOracle;
 use self::dots::DotOracle;
@@ -117,6 +120,8 @@ pub(crate) struct Oracle {
     handoff: HandoffOracle,
     hints: HintOracle,
     pub data_types: DataTypeOracle,
+    /// Only the data types of an application have logs.
+    change_logs: BTreeMap<Key, ChangeLog>,
     pub siblings: SiblingOracle,
     pub undo: UndoOracle,
     pub expiry: ExpiryOracle,
@@ -331,12 +336,11 @@ impl Oracle {
                 }
             }
             Input::Storage(StorageCompletion::Found { result: Err(_), .. }) => self.listing.on_refusal(node),
-            // The oracle knows only the queries that the built-in workload makes.
-            Input::Coverage(_) if self.data_types.is_of_application => {}
             Input::Coverage(request) => self.listing.on_request(snapshot, node, request, &self.recovery),
             Input::Admin(request) => {
                 self.operator_acts.on_request(node, request);
                 self.facts.service.log.loads = None;
+                self.expiry.on_admin_request(&request.op);
                 self.findings.one_value.on_request(snapshot.at_ns, &request.op);
             }
             Input::Storage(_) | Input::Timeout => {}
@@ -488,6 +492,9 @@ impl Oracle {
         if let (Some(put), Some(answer)) = (self.quorums.take_put(snapshot, node, reply.call), answer) {
             if !self.data_types.is_of_application && answer.by.len() >= put.needs.total {
                 quorum::check_n_in_force(snapshot, node, &put.key, answer, &mut self.findings);
+            }
+            if let Some((log, dot)) = self.change_logs.get_mut(&put.key).zip(answer.dot) {
+                log.on_acknowledged(dot);
             }
             self.on_put_acknowledged(snapshot, node, put, answer);
         }

@@ -86,7 +86,7 @@ pub fn run_with_keys<'a>(
 ) -> (Report, Scenario) {
     let mut simulator = Simulator::new(scenario, further, seed, observers);
     simulator.clients.serve_application();
-    simulator.oracle.data_types.is_of_application = true;
+    simulator.oracle.serve_application(application.indexer());
     let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());
     for visit in &scenario.app_visit {
         listed.entry(visit.client as usize - 1).or_default().push(visit.clone());
@@ -107,7 +107,9 @@ pub fn run_with_keys<'a>(
     simulator.run();
     let fault = simulator.faults.spelled_out(scenario);
     let app_visit = std::mem::take(&mut simulator.host().visits);
-    simulator.clients.complete_application_writes(&simulator.oracle.data_types.destroyed);
+    let Simulator { oracle, clients, faults, .. } = &mut simulator;
+    oracle.check_change_logs(clients.final_states(), &faults.undone_periods());
+    clients.complete_application_writes(&oracle.data_types.destroyed, |key| oracle.has_expired(key));
     (
         simulator.finish(seed),
         Scenario { seed: Some(seed), app_visit, fault, nemesis: None, ..scenario.clone() },
@@ -140,6 +142,10 @@ impl Cluster<'_, '_> {
         self.0.agenda.now()
     }
 
+    pub fn may_begin_visits(&self) -> bool {
+        self.0.agenda.is_fault_phase()
+    }
+
     /// Returns `None` while the node is down.
     pub fn status(&self, node: u32) -> Option<Status<'_>> {
         self.0.nodes[NodeIndex::new(node)].status()
@@ -149,6 +155,11 @@ impl Cluster<'_, '_> {
     pub fn is_ready(&self) -> bool {
         let mut founders = (0..self.0.scenario.cluster.nodes).filter_map(|node| self.status(node));
         founders.all(|status| status.serves()) && self.0.nodes.cluster_states_agree()
+    }
+
+    /// Returns whether any running node knows this bucket type as active.
+    pub fn has_type(&self, name: &[u8]) -> bool {
+        self.0.nodes.iter().any(|process| process.status().is_some_and(|it| it.cluster().has_type(name)))
     }
 
     /// Lets a client make its next visit.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cartwheel_core::id::CallId;
+use cartwheel_core::version::Siblings;
 use cartwheel_core::{Answer, ClientError};
 
 use crate::node_index::NodeIndex;
@@ -34,7 +35,7 @@ impl FinalReads {
 
     /// Takes as many unread keys as may be read now.
     pub fn next_keys(&mut self, clients: &Clients) -> Vec<usize> {
-        let written = || (0..clients.keys().len()).filter(|key| clients.log.is_written(*key)).collect();
+        let written = || (0..clients.keys().len()).filter(|key| clients.is_written(*key)).collect();
         let unread = self.unread.get_or_insert_with(written);
         unread.split_off(unread.len().saturating_sub(READS_MAX - self.running.len()))
     }
@@ -52,7 +53,14 @@ impl FinalReads {
         result: Option<Result<Answer, ClientError>>,
     ) {
         let Some((key, node)) = self.running.remove(&call) else { return };
-        let Some(Ok(answer)) = result else { return self.unread.get_or_insert_default().push(key) };
+        let answer = match result {
+            Some(Ok(answer)) => answer,
+            // Such a key has no value. The judges object if a write of it was acknowledged.
+            Some(Err(ClientError::NoType)) if clients.serves_application() => {
+                Answer { siblings: Siblings::default(), seen: None, dot: None, by: Vec::new() }
+            }
+            _ => return self.unread.get_or_insert_default().push(key),
+        };
         if answer.siblings.is_found() {
             self.found.insert(key);
         }

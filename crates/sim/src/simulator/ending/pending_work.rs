@@ -17,6 +17,7 @@ use crate::simulator::nodes::process::Process;
 use crate::views::words::seconds;
 
 pub const STORAGE_REQUESTS: &str = "storage requests";
+pub const EXPIRING: &str = "or more values that will expire, or retained tombstones";
 
 /// The iterator is lazy, because most callers only ask whether there is any work.
 pub fn work_in_cluster(scenario: &Scenario, agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = String> {
@@ -97,7 +98,7 @@ fn work_of(
             ("partitions to hand over", status.handoff_open()),
             ("records to mend", status.rebuilding()),
             ("tombstones", if reaps { process.disk.tombstones.len() } else { 0 }),
-            ("or more values that will expire, or retained tombstones", usize::from(will_expire())),
+            (EXPIRING, usize::from(will_expire())),
             ("pending membership updates", usize::from(!status.membership_idle())),
             (
                 "unfinished departures",

@@ -285,6 +285,9 @@ impl Simulator<'_> {
         for process in self.nodes.iter_mut() {
             process.disk.set_lying(false);
             process.disk_errors.end(self.agenda.now());
+            if self.host.is_some() {
+                continue;
+            }
             // A value that was written by a clock that was far ahead would outlast the run.
             let behind_us =
                 self.oracle.expiry.latest_wall.0.saturating_sub(process.clock.read(self.agenda.now()).wall.0);

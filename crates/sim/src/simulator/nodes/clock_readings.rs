@@ -8,7 +8,6 @@ use cartwheel_core::{ClockReading, NodeInput};
 
 use super::clock::Clock;
 use crate::node_index::NodeIndex;
-use crate::scenario::Fault;
 use crate::simulator::Simulator;
 use crate::simulator::agenda::Event;
 
@@ -44,15 +43,9 @@ pub(crate) struct PeerClocks {
 
 impl Simulator<'_> {
     /// Readings take time, so runs do without them if nothing can expire. An application can give its writes a time to live
-    /// in any scenario, and gets them if clocks can be wrong.
+    /// in any scenario.
     pub(super) fn compares_clocks(&self) -> bool {
-        let scenario = self.scenario;
-        let has_wrong_clocks = || {
-            !scenario.clock.offset_max.is_zero()
-                || scenario.nemesis.is_some_and(|nemesis| nemesis.clock_jump > 0)
-                || scenario.all_faults().any(|fault| matches!(fault, Fault::ClockJump { .. }))
-        };
-        scenario.expiry.is_some() || (self.host.is_some() && has_wrong_clocks())
+        self.scenario.expiry.is_some() || self.host.is_some()
     }
 
     pub(super) fn begin_clock_readings(&mut self, started: NodeIndex) {

@@ -2,6 +2,7 @@
 
 use cartwheel_core::replica::{Change, Update, UpdateError};
 use cartwheel_core::storage::{StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
+use cartwheel_core::time::WallTime;
 use cartwheel_core::{Input, Key};
 
 use super::device::{Job, latency_of, work};
@@ -67,6 +68,14 @@ impl Simulator<'_> {
                 ticket,
                 result: Ok(self.nodes[node].disk.scan(&scan, host.indexer)),
             },
+            // The values of an application may go on expiring for days, and their homes would never agree. Reads still hide them.
+            StorageOp::ScanExpired { limit, .. } if self.host.is_some() && !self.agenda.is_fault_phase() => {
+                self.nodes[node].disk.execute(
+                    ticket,
+                    StorageOp::ScanExpired { now: WallTime(0), limit },
+                    fails,
+                )
+            }
             op => self.nodes[node].disk.execute(ticket, op, fails),
         };
         if let StorageCompletion::Applied { result: Err(_), .. }

@@ -12,7 +12,7 @@
 //! A change that may have expired counts like one of unknown outcome.
 
 mod forgetting;
-mod lineage;
+pub(super) mod lineage;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -36,6 +36,10 @@ impl Oracle {
         let losses: BTreeSet<Option<Key>> = self.new_losses.drain(..).collect();
         let is_hit = |key: &Key| losses.contains(&None) || losses.contains(&Some(key.clone()));
         self.data_types.on_copies_lost(snapshot, is_hit);
+        for (key, log) in self.change_logs.iter_mut().filter(|(key, _)| is_hit(key)) {
+            let copies = Vec::from_iter(snapshot.readable_copies(key));
+            log.on_copies_lost(|dot| copies.iter().any(|held| super::durable::has_seen(held, dot)));
+        }
         self.ledger.on_copies_lost(snapshot, is_hit, &mut self.findings);
         for (key, example, acked) in self.handoff.acked().filter(|(key, ..)| is_hit(key)) {
             let mut kept = WriteSet::default();

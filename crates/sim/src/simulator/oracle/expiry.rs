@@ -6,18 +6,21 @@
 //! has not read a majority has no excuse for a tombstone.
 
 mod clock_errors;
+mod requested_ttls;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use cartwheel_check::WriteId;
-use cartwheel_core::id::NodeId;
+use cartwheel_core::id::{NodeId, RequestId};
 use cartwheel_core::message::Message;
 use cartwheel_core::replica::Write;
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Expiry, Siblings, Value, Version};
-use cartwheel_core::{ClientOp, ClientRequest, Key, Output};
+use cartwheel_core::{AdminOp, ClientOp, ClientRequest, Key, Output};
 
 use self::clock_errors::{ClockErrors, Leads};
+use self::requested_ttls::RequestedTtls;
 use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
@@ -27,8 +30,10 @@ const SECOND_NS: u64 = 1_000_000_000;
 
 #[derive(Debug, Default)]
 pub struct ExpiryOracle {
-    /// `None`: nothing expires in this scenario, and the oracle does nothing.
+    /// `None`: nothing can expire so far, and the oracle checks nothing.
     bucket_ttl: Option<u32>,
+    /// Only the run of an application has these.
+    requested_ttls: Option<RequestedTtls>,
     /// The times of all writes so far lie within these limits. The same holds for listings, and for tombstones.
     of_writes: Option<Leads>,
     of_listings: Option<Leads>,
@@ -37,7 +42,7 @@ pub struct ExpiryOracle {
     of_responses: Option<Leads>,
     /// No node had a reason to assume a later time.
     pub latest_wall: WallTime,
-    lives: Lookup<WriteId, Life>,
+    lives: Lookup<Mortal, Life>,
     /// Until this time, a node has a put whose timeout is too short for the whole wait for clocks.
     hurried_until_ns: BTreeMap<NodeId, u64>,
     /// The writes that a disk or a response has shown as expired.
@@ -45,9 +50,29 @@ pub struct ExpiryOracle {
     pub expired_count: u64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+enum Mortal {
+    Put(WriteId),
+    /// Only the changes of an application's data types are followed.
+    Change(RequestId),
+}
+
+impl fmt::Display for Mortal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Put(write) => write.fmt(f),
+            Self::Change(_) => f.write_str("a change of a data type"),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
 struct Life {
+    /// The write may have got any time between these two. Both are 0 if it must live for ever.
     ttl_ns: u64,
+    longest_ttl_ns: u64,
+    follows_bucket: bool,
+    has_ended: bool,
     /// The write first reached a node at this time.
     began_ns: u64,
     /// The write last got a dot at this time.
@@ -57,6 +82,13 @@ struct Life {
 }
 
 impl Life {
+    fn allow(&mut self, ttl: u32) {
+        let ns = u64::from(ttl) * SECOND_NS;
+        self.must_expire &= ns > 0;
+        self.ttl_ns = [self.ttl_ns, ns].into_iter().filter(|ns| *ns > 0).min().unwrap_or(0);
+        self.longest_ttl_ns = self.longest_ttl_ns.max(ns);
+    }
+
     fn describe(&self, error_ns: u64) -> String {
         let [began, ttl, error] = [self.began_ns, self.ttl_ns, error_ns].map(seconds);
         format!("it arrived at {began} with {ttl} to live, and the clocks explain an error of {error}")
@@ -73,6 +105,22 @@ fn gap_ns(behind: Option<Leads>, ahead: Option<Leads>) -> u64 {
 impl ExpiryOracle {
     pub fn new(scenario: &Scenario) -> Self {
         Self { bucket_ttl: scenario.expiry.as_ref().map(|expiry| expiry.bucket_ttl), ..Self::default() }
+    }
+
+    /// The checks cost time, so they begin with the first time to live.
+    pub fn serve_application(&mut self) {
+        self.bucket_ttl = None;
+        self.requested_ttls = Some(RequestedTtls::default());
+    }
+
+    pub fn on_admin_request(&mut self, op: &AdminOp) {
+        if self.requested_ttls.as_mut().and_then(|ttls| ttls.add(op)) > Some(0) {
+            self.bucket_ttl = Some(0);
+        }
+    }
+
+    fn mortal(&self, write: Option<WriteId>, request: RequestId) -> Option<Mortal> {
+        write.map(Mortal::Put).or(self.requested_ttls.as_ref().map(|_| Mortal::Change(request)))
     }
 
     /// Call this when `node` has handled an input, before its outputs are executed.
@@ -117,13 +165,23 @@ impl ExpiryOracle {
     }
 
     pub fn on_request(&mut self, snapshot: &ClusterSnapshot<'_>, node: NodeId, request: &ClientRequest) {
-        let (Some(bucket_ttl), ClientOp::Put { value: Value::Data(_), options, .. }) =
-            (self.bucket_ttl, &request.op)
+        let (ClientOp::Put { value: Value::Data(_), options, .. } | ClientOp::Update { options, .. }) =
+            &request.op
         else {
             return;
         };
-        let Some(write) = snapshot.truth.of_request(request.request) else { return };
-        let (ttl_ns, began_ns) = (u64::from(options.ttl.unwrap_or(bucket_ttl)) * SECOND_NS, snapshot.at_ns);
+        let ttl = match (&self.requested_ttls, self.bucket_ttl) {
+            (Some(_), _) => options.ttl,
+            (None, Some(bucket_ttl)) => options.ttl.or(Some(bucket_ttl)),
+            (None, None) => return,
+        };
+        if ttl > Some(0) {
+            self.bucket_ttl.get_or_insert(0);
+        }
+        let Some(write) = self.mortal(snapshot.truth.of_request(request.request), request.request) else {
+            return;
+        };
+        let began_ns = snapshot.at_ns;
         let process = &snapshot.processes[NodeIndex::from_id(node).position()];
         let timeout = request.timeout.unwrap_or(process.config.request_timeout);
         // The wait for the node's start takes from the same time.
@@ -135,13 +193,35 @@ impl ExpiryOracle {
         let now = process.clock.read(began_ns);
         let status = snapshot.status(node).filter(|status| status.serves() && !status.awaits_clocks(now));
         let knows_bucket = status.is_some_and(|status| status.effective_props_of_key(&request.key).ttl > 0);
-        let life = || Life { ttl_ns, began_ns, stored_ns: began_ns, must_expire: ttl_ns > 0 };
-        self.lives.get_or_insert_with(write, life).must_expire &= options.ttl.is_some() || knows_bucket;
+        let life = || Life { began_ns, stored_ns: began_ns, must_expire: true, ..Life::default() };
+        let life = self.lives.get_or_insert_with(write, life);
+        life.must_expire &= options.ttl.is_some() || knows_bucket;
+        match ttl {
+            Some(ttl) => life.allow(ttl),
+            None => life.follows_bucket = true,
+        }
     }
 
-    pub fn on_dot_issued(&mut self, at_ns: u64, id: WriteId, write: &Write, findings: &mut Findings) {
+    /// A coordinator changes a data type, and first drops what has expired at `now`.
+    pub fn on_change(&self, key: &Key, before: &Siblings, now: WallTime, findings: &mut Findings) {
+        if before.next_expiry().is_due(now) && !before.next_expiry().is_due(self.latest_wall) {
+            findings.add(Promise::Expires, || format!("a change has emptied {key} before its time was up"));
+        }
+    }
+
+    pub fn on_dot_issued(
+        &mut self,
+        (at_ns, key): (u64, &Key),
+        id: Option<WriteId>,
+        write: &Write,
+        findings: &mut Findings,
+    ) {
+        let Some(id) = self.mortal(id, write.request) else { return };
         let Some(life) = self.lives.get_mut(&id) else { return };
         life.stored_ns = at_ns;
+        if life.follows_bucket {
+            self.requested_ttls.iter().flat_map(|ttls| ttls.of(key)).for_each(|ttl| life.allow(ttl));
+        }
         if life.must_expire && write.expiry == Expiry::NEVER {
             findings.add(Promise::Expires, || {
                 format!("{id} was stored at {} without its expiry", seconds(at_ns))
@@ -193,12 +273,21 @@ impl ExpiryOracle {
                 self.check_expired((snapshot, node), version, early_ns, findings);
                 continue;
             }
-            let Some(write) = snapshot.truth.of_version(version) else { continue };
+            // The versions of a data type go together, with the last one.
+            let is_data_type = |it: &Version| matches!(it.value, Value::DataType(_));
+            if is_data_type(version)
+                && state.versions().iter().any(|it| is_data_type(it) && it.expiry > version.expiry)
+            {
+                continue;
+            }
+            let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else {
+                continue;
+            };
             let Some(life) = self.lives.get(&write).filter(|_| version.expiry != Expiry::NEVER) else {
                 continue;
             };
             let late_ns = gap_ns(self.of_responses, self.of_writes);
-            if snapshot.at_ns > life.stored_ns + life.ttl_ns + late_ns {
+            if snapshot.at_ns > life.stored_ns + life.longest_ttl_ns + late_ns {
                 findings.add(Promise::Expires, || {
                     format!(
                         "{node} still returns {write} at {}: {}",
@@ -217,8 +306,14 @@ impl ExpiryOracle {
         early_ns: u64,
         findings: &mut Findings,
     ) {
-        let Some(write) = snapshot.truth.of_version(version) else { return };
-        if self.expired.insert(write) {
+        let Some(write) = self.mortal(snapshot.truth.of_version(version), version.request) else { return };
+        let is_new = match write {
+            Mortal::Put(write) => self.expired.insert(write),
+            Mortal::Change(_) => {
+                self.lives.get_mut(&write).is_some_and(|life| !std::mem::replace(&mut life.has_ended, true))
+            }
+        };
+        if is_new {
             self.expired_count += 1;
             findings.count(Promise::Expires, 1);
         }
@@ -237,7 +332,7 @@ impl ExpiryOracle {
     }
 
     pub fn retain(&mut self, keep: impl Fn(&WriteId) -> bool) {
-        self.lives.retain(|write, _| keep(write));
+        self.lives.retain(|write, _| !matches!(write, Mortal::Put(write) if !keep(write)));
         self.expired.retain(keep);
     }
 }

@@ -7,12 +7,17 @@
 //! demands the lost keys. A home that recovers a lost disk counts as holding what the other homes held at the loss.
 //!
 //! A key need not be listed if it has expired by any clock, and must not if it had expired by all clocks when the listing began.
+//!
+//! The same holds for the entries of an index, and for a page between its first and its last entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::id::{CallId, NodeId};
-use cartwheel_core::listing::{Entry, ListingOp, ListingReply, ListingRequest, Part, Query};
+use cartwheel_core::listing::{
+    Entry, Indexer, ListingOp, ListingReply, ListingRequest, Part, Query, index_entries,
+};
 use cartwheel_core::version::{Policy, Siblings};
 
 use super::expiry::ExpiryOracle;
@@ -21,8 +26,18 @@ use super::{ClusterSnapshot, Findings, Promise, seconds};
 use crate::node_index::NodeIndex;
 use crate::scenario::Scenario;
 
+/// A check costs more than its listing. So of an application's listings, only the first ones are all checked, both during the faults
+/// and after them. Later ones are sampled.
+const FIRST_LISTINGS: u64 = 64;
+const SAMPLE_EVERY: u64 = 11;
+
 #[derive(Debug, Default)]
 pub struct ListingOracle {
+    /// Only an application queries indexes.
+    indexer: Option<Indexer>,
+    faults_end_ns: u64,
+    /// The listings during the faults, and those after them.
+    begun: [u64; 2],
     running: BTreeMap<(NodeId, CallId), ActiveListing>,
     /// The coordinator of a listing waits at least this long for a node, before it asks another one instead.
     patience_ns: u64,
@@ -34,6 +49,8 @@ pub struct ListingOracle {
 #[derive(Debug)]
 struct ActiveListing {
     query: Query,
+    after: Option<Entry>,
+    limit: Option<u32>,
     began_ns: u64,
     /// The listing must contain these keys: all homes held them when it began, and have held them since.
     required: BTreeSet<Key>,
@@ -49,16 +66,34 @@ struct ActiveListing {
     returned: Vec<Entry>,
 }
 
+/// The terms of a key within the range of a query.
+struct Terms {
+    of_all_states: BTreeSet<Bytes>,
+    of_any_state: BTreeSet<Bytes>,
+}
+
 impl ListingOracle {
     pub fn new(scenario: &Scenario) -> Self {
         // The coordinator waits for five timeouts, but by its own clock, which may be fast.
         let patience_ns = 3 * scenario.cluster.replica_timeout.ns();
         Self {
             patience_ns,
+            faults_end_ns: scenario.duration.ns(),
             has_expiry: scenario.expiry.is_some(),
             to_recover: scenario.listing.map(|_| BTreeMap::new()),
             ..Self::default()
         }
+    }
+
+    pub fn serve_application(&mut self, indexer: Indexer) {
+        self.indexer = Some(indexer);
+        self.has_expiry = true;
+    }
+
+    fn skips_next(&mut self, at_ns: u64) -> bool {
+        let begun = &mut self.begun[usize::from(at_ns >= self.faults_end_ns)];
+        *begun += 1;
+        self.indexer.is_some() && *begun > FIRST_LISTINGS && !begun.is_multiple_of(SAMPLE_EVERY)
     }
 
     pub fn on_request(
@@ -69,6 +104,7 @@ impl ListingOracle {
         recovery: &RecoveryOracle,
     ) {
         match op {
+            ListingOp::Begin(_) if self.skips_next(snapshot.at_ns) => {}
             ListingOp::Begin(listing) => {
                 let query = listing.query.clone();
                 let permitted = found_keys(snapshot, &query);
@@ -96,6 +132,8 @@ impl ListingOracle {
                     states: self.has_expiry.then(|| states_of(snapshot, &permitted)),
                     hidden: permitted.iter().filter(is_ever_hidden).cloned().collect(),
                     query,
+                    after: listing.after.clone(),
+                    limit: listing.limit,
                     began_ns: snapshot.at_ns,
                     required,
                     required_of_first_homes: keys_of_first_homes(snapshot, node, &permitted, holds),
@@ -129,9 +167,10 @@ impl ListingOracle {
             running.required.remove(key);
             running.required_of_first_homes.remove(key);
         }
-        if *is_last {
+        let terms = is_last.then(|| {
             running.allow_for_expiry(expiry, findings);
-        }
+            running.terms(self.indexer, expiry, findings)
+        });
         let mut broken = |what: &str| {
             findings.add(Promise::ListingTruth, || {
                 let (from, to) = (seconds(running.began_ns), seconds(snapshot.at_ns));
@@ -141,9 +180,9 @@ impl ListingOracle {
         if !is_in_order {
             broken("is not in order");
         }
-        if *is_last {
+        if let Some(terms) = terms {
             let has_waited = snapshot.at_ns - running.began_ns >= self.patience_ns;
-            running.check(!has_waited, broken);
+            running.check(&terms, !has_waited, broken);
             self.running.remove(&(node, reply.call));
         }
     }
@@ -222,26 +261,68 @@ impl ActiveListing {
         }
     }
 
-    /// `asks_first_homes` is true if no first home can have timed out.
-    fn check(&self, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
-        let returned: BTreeSet<&[u8]> = self.returned.iter().map(|entry| &entry.key[..]).collect();
-        let name: fn(&Key) -> &[u8] = match &self.query {
-            Query::Buckets { .. } => Key::bucket,
-            _ => Key::key,
+    /// The result is empty unless this is the query of an index.
+    fn terms(
+        &self,
+        indexer: Option<Indexer>,
+        expiry: &ExpiryOracle,
+        findings: &Findings,
+    ) -> BTreeMap<Key, Terms> {
+        let mut all = BTreeMap::new();
+        let (Query::Index { field, span, .. }, Some(indexer)) = (&self.query, indexer) else { return all };
+        let terms_of = |state: &Siblings| -> BTreeSet<Bytes> {
+            let entries = index_entries(state, indexer).into_iter();
+            entries.filter(|(of, term)| of == field && span.contains(term)).map(|(_, term)| term).collect()
         };
-        if let Some(missing) = self.required.iter().find(|key| !returned.contains(name(key))) {
+        for (key, state) in self.states.iter().flatten() {
+            let policy = findings.one_value.period(key).map_or(Policy::KeepSiblings, |_| Policy::OneValue);
+            let certain = terms_of(&state.expired(expiry.latest_wall).visible(policy));
+            let terms = all
+                .entry(key.clone())
+                .or_insert_with(|| Terms { of_all_states: certain.clone(), of_any_state: BTreeSet::new() });
+            terms.of_all_states.retain(|term| certain.contains(term));
+            terms.of_any_state.extend(terms_of(&state.expired(expiry.earliest_wall(self.began_ns))));
+        }
+        all
+    }
+
+    /// Returns the entries of `key` that belong on this page.
+    fn entries(&self, key: &Key, terms: Option<&BTreeSet<Bytes>>) -> Vec<Entry> {
+        let entry = |term, name| Entry { term, key: Bytes::copy_from_slice(name) };
+        let mut entries = match &self.query {
+            Query::Buckets { .. } => vec![entry(Bytes::new(), key.bucket())],
+            Query::Keys { .. } => vec![entry(Bytes::new(), key.key())],
+            Query::Index { .. } => {
+                terms.into_iter().flatten().map(|term| entry(term.clone(), key.key())).collect()
+            }
+        };
+        let last = self.limit.and_then(|limit| self.returned.get((limit as usize).saturating_sub(1)));
+        entries.retain(|entry| Some(entry) > self.after.as_ref() && last.is_none_or(|last| entry <= last));
+        entries
+    }
+
+    /// `asks_first_homes` is true if no first home can have timed out.
+    fn check(&self, terms: &BTreeMap<Key, Terms>, asks_first_homes: bool, mut broken: impl FnMut(&str)) {
+        let returned: BTreeSet<&Entry> = self.returned.iter().collect();
+        let lacks = |key: &&Key| {
+            self.entries(key, terms.get(*key).map(|it| &it.of_all_states))
+                .iter()
+                .any(|entry| !returned.contains(entry))
+        };
+        if let Some(missing) = self.required.iter().find(lacks) {
             broken(&format!("lacks {missing}, which all its homes held all the time"));
         }
-        let lacks = |key: &&Key| asks_first_homes && !returned.contains(name(key));
-        if let Some(missing) = self.required_of_first_homes.iter().find(lacks) {
+        if let Some(missing) = self.required_of_first_homes.iter().find(|key| asks_first_homes && lacks(key))
+        {
             let what = "which its first home held all the time, and its bucket may have got more homes";
             broken(&format!("lacks {missing}, {what}"));
         }
-        let permitted: BTreeSet<&[u8]> = self.permitted.iter().map(name).collect();
+        let entries = |key| self.entries(key, terms.get(key).map(|it| &it.of_any_state));
+        let permitted: BTreeSet<Entry> = self.permitted.iter().flat_map(entries).collect();
         if let Some(unexpected) = returned.iter().find(|returned| !permitted.contains(**returned)) {
             broken(&format!(
                 "has {}, which no disk held{}",
-                unexpected.escape_ascii(),
+                unexpected.key.escape_ascii(),
                 if self.states.is_some() { ", or which had expired" } else { "" }
             ));
         }
@@ -251,9 +332,12 @@ impl ActiveListing {
 /// Returns the states of `keys` that have a value, on all disks, now or after a crash.
 fn states_of(snapshot: &ClusterSnapshot<'_>, keys: &BTreeSet<Key>) -> Vec<(Key, Siblings)> {
     let disks = snapshot.processes.iter().filter(|process| process.exists).map(|process| &process.disk);
-    let states =
-        disks.flat_map(|disk| keys.iter().flat_map(|key| [(key, disk.read(key)), (key, disk.durable(key))]));
-    states.filter(|(_, state)| state.is_found()).map(|(key, state)| (key.clone(), state.clone())).collect()
+    let states = keys.iter().flat_map(|key| {
+        disks.clone().flat_map(move |disk| [(key, disk.read(key)), (key, disk.durable(key))])
+    });
+    let mut states = Vec::from_iter(states.filter(|(_, state)| state.is_found()));
+    states.dedup();
+    states.into_iter().map(|(key, state)| (key.clone(), state.clone())).collect()
 }
 
 /// Returns the stored keys of `query` that have a value on a disk of the cluster, now or after a crash.
@@ -264,9 +348,10 @@ fn found_keys(snapshot: &ClusterSnapshot<'_>, query: &Query) -> BTreeSet<Key> {
         keys.extend(disk.found_keys().map(|(key, _)| key));
         keys.extend(disk.unsynced_keys().filter(|key| disk.durable(key).is_found() && is_stored(key)));
     }
+    keys.retain(|key| matches_query(query, key));
     keys.sort_unstable();
     keys.dedup();
-    keys.into_iter().filter(|key| matches_query(query, key)).cloned().collect()
+    keys.into_iter().cloned().collect()
 }
 
 /// Returns the keys that a listing at `node` must get from their first homes. There are none if `node` cannot ask a
@@ -296,6 +381,7 @@ fn is_hidden(state: &Siblings) -> bool {
 fn matches_query(query: &Query, key: &Key) -> bool {
     match query {
         Query::Buckets { bucket_type } => key.bucket_type() == &bucket_type[..],
-        Query::Keys { bucket, .. } | Query::Index { bucket, .. } => bucket.contains(key),
+        Query::Keys { bucket, span } => bucket.contains(key) && span.contains(key.key()),
+        Query::Index { bucket, .. } => bucket.contains(key),
     }
 }

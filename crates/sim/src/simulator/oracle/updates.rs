@@ -145,6 +145,9 @@ impl Oracle {
         if before.is_empty() {
             self.facts.note(at_ns, key, KeyFact::NewCopy(node));
         }
+        if let Some(log) = self.change_logs.get_mut(key) {
+            log.note_expired(&change.siblings);
+        }
         self.facts.hint_room.on_update(node, change);
         self.hints_suffice.on_stored(at_ns, node.id(), key);
     }
@@ -197,8 +200,8 @@ impl Oracle {
         let id = snapshot.truth.of_request(request);
         if let Some(id) = id {
             self.contexts.on_dot_issued(snapshot.truth, key, dot, id);
-            self.expiry.on_dot_issued(snapshot.at_ns, id, write, &mut self.findings);
         }
+        self.expiry.on_dot_issued((snapshot.at_ns, key), id, write, &mut self.findings);
         let keeps_one_value = self.findings.one_value.period(key).is_some();
         let is_forgotten = |since_ns| {
             self.known.losses.is_lost_since(since_ns, node.id(), key)
@@ -230,6 +233,7 @@ impl Oracle {
             }
             (WriteContent::Changed(_), None) => return,
         };
+        self.log_version(snapshot.at_ns, key, write, before, &raw);
         self.findings.one_value.on_version(
             key,
             (id, dot),

@@ -1,29 +1,29 @@
 //! Turns the requests of an application into the ground truth and the records that the judges need.
 //!
 //! The values of an application carry no ids, so each write is known by its request. What a writer had seen follows from the context
-//! that it sends. Of data types, the judges follow counters and sets, unless the application also deletes or overwrites them.
+//! that it sends. The changes of a data type have a history of their own, beside that of the puts and deletes of their key.
+
+mod change_history;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cartwheel_check::{
-    self as check, Attempt, Failure, KeyHistory, KeyKind, Operation, Outcome, Reading, WriteId,
-};
-use cartwheel_core::datatype::{MergedValue, Op};
+use cartwheel_check::{self as check, Attempt, Failure, KeyHistory, KeyKind, Operation, Outcome, WriteId};
 use cartwheel_core::id::RequestId;
-use cartwheel_core::version::{Context, Siblings, Value};
+use cartwheel_core::version::{Context, Dot, Siblings, Value};
 use cartwheel_core::{Answer, ClientOp, Key};
 
-use super::changes::{self, Change, Path};
+use self::change_history::ChangeHistory;
+use super::changes::Change;
 use super::client::{FinishedRequest, OutgoingRequest};
 use super::clients::Clients;
-use super::log::text;
 use super::{AttemptFailure, Truth};
 use crate::node_index::NodeIndex;
 use crate::simulator::lookup::Lookup;
 
 #[derive(Debug, Default)]
 pub(super) struct AppWrites {
-    keys: BTreeMap<Key, usize>,
+    indexes: BTreeMap<Key, usize>,
+    keys: Vec<AppKey>,
     writes: Vec<AppWrite>,
     /// The writes that the application has sent under each id.
     by_sent_id: Lookup<RequestId, Vec<usize>>,
@@ -31,11 +31,16 @@ pub(super) struct AppWrites {
     used_ids: Lookup<RequestId, ()>,
     /// The state that came with each context of a key, and the last time at which it came.
     shown: Lookup<(usize, Context), (Siblings, u64)>,
-    /// The keys whose first write was a change of a data type.
-    data_types: BTreeSet<usize>,
-    unjudged_keys: BTreeSet<usize>,
-    /// If such a remove is done, nobody knows which adds of its element it has seen.
-    unclear_removes: BTreeMap<RequestId, Vec<String>>,
+}
+
+#[derive(Debug, Default)]
+struct AppKey {
+    /// Responses have shown these versions.
+    versions: BTreeMap<Dot, WriteId>,
+    changes: Option<ChangeHistory>,
+    /// A write was repeated with another context, and no client knows which of the two the nodes have used.
+    is_ambiguous: bool,
+    final_state: Option<Siblings>,
 }
 
 #[derive(Debug)]
@@ -47,7 +52,7 @@ struct AppWrite {
     entries: std::ops::Range<usize>,
     attempts: usize,
     running: usize,
-    /// A plain write has this, unless its key is a data type.
+    /// Only a put or a delete has this.
     operation: Option<Operation>,
     may_be_done: bool,
     is_acked: bool,
@@ -65,20 +70,62 @@ pub(crate) struct AppAttempt {
 }
 
 impl AppWrite {
-    /// Nodes recognize a change of a data type by its id alone.
+    /// Nodes recognize a change of a data type by its id alone, and a put by its id and its value.
     fn is_repeated_by(&self, key: usize, op: &ClientOp) -> bool {
         self.key == key
             && match (&self.op, op) {
                 (ClientOp::Update { .. }, ClientOp::Update { .. }) => true,
-                (ClientOp::Put { context, value, .. }, ClientOp::Put { context: again, value: same, .. }) => {
-                    (context, value) == (again, same)
-                }
+                (ClientOp::Put { value, .. }, ClientOp::Put { value: again, .. }) => value == again,
                 _ => false,
             }
+    }
+
+    fn entries<'a>(&self, key: &'a mut AppKey, plain: &'a mut KeyHistory) -> &'a mut [check::Write] {
+        match (&self.op, &mut key.changes) {
+            (ClientOp::Update { .. }, Some(changes)) => &mut changes.history.writes[self.entries.clone()],
+            _ => &mut plain.writes[self.entries.clone()],
+        }
+    }
+
+    fn note_repetition(&self, key: &mut AppKey, again: &ClientOp) {
+        match (&self.op, again, &mut key.changes) {
+            (ClientOp::Put { context, .. }, ClientOp::Put { context: other, .. }, _) => {
+                key.is_ambiguous |= context != other;
+            }
+            (
+                ClientOp::Update { op, context, .. },
+                ClientOp::Update { op: other_op, context: other, .. },
+                Some(changes),
+            ) if self.is_acked || (op, context) != (other_op, other) => {
+                changes.history.kind = KeyKind::Opaque;
+            }
+            _ => {}
+        }
+    }
+}
+
+impl AppWrites {
+    pub fn add_final_read(&mut self, key: usize, state: &Siblings) {
+        if let Some(key) = self.keys.get_mut(key) {
+            key.final_state = Some(state.clone());
+        }
     }
 }
 
 impl Clients {
+    pub(crate) fn serves_application(&self) -> bool {
+        !self.app.keys.is_empty()
+    }
+
+    pub(crate) fn is_written(&self, key: usize) -> bool {
+        self.log.is_written(key) || self.app.keys.get(key).is_some_and(|key| key.changes.is_some())
+    }
+
+    /// Returns what the final reads of an application's keys have found.
+    pub(crate) fn final_states(&self) -> impl Iterator<Item = (&Key, &Siblings)> {
+        self.keys().iter().zip(&self.app.keys).filter_map(|(key, it)| Some((key, it.final_state.as_ref()?)))
+    }
+
     /// The keys of the workload go, and those of the application appear as it uses them.
     pub(crate) fn serve_application(&mut self) {
         self.keyspace.clear();
@@ -110,17 +157,12 @@ impl Clients {
         let repeated = earlier.find(|index| self.app.writes[*index].is_repeated_by(key, &request.op));
         let index = repeated.unwrap_or_else(|| self.begin_application_write(client, key, now_ns, &request));
         let write = &mut self.app.writes[index];
-        if let (ClientOp::Update { op, context, .. }, ClientOp::Update { op: again, context: same, .. }) =
-            (&write.op, &request.op)
-            && (op, context) != (again, same)
-        {
-            self.app.unjudged_keys.insert(key);
-        }
+        write.note_repetition(&mut self.app.keys[key], &request.op);
         if request.request == write.request {
             request.op = numbered;
         }
         request.request = write.request;
-        let entries = &mut self.log.histories[key].writes[write.entries.clone()];
+        let entries = write.entries(&mut self.app.keys[key], &mut self.log.histories[key]);
         if write.may_be_done || write.running > 0 {
             self.truth.mark_repeated(write.request);
         }
@@ -139,10 +181,11 @@ impl Clients {
     }
 
     fn index_of(&mut self, key: &Key) -> usize {
-        self.app.keys.get(key).copied().unwrap_or_else(|| {
+        self.app.indexes.get(key).copied().unwrap_or_else(|| {
             let index = self.keyspace.push(key.clone());
             self.log.histories.push(KeyHistory::new(self.keyspace.name(index), KeyKind::Siblings));
-            self.app.keys.insert(key.clone(), index);
+            self.app.indexes.insert(key.clone(), index);
+            self.app.keys.push(AppKey::default());
             index
         })
     }
@@ -173,22 +216,28 @@ impl Clients {
         };
         self.app.used_ids.insert(request, ());
         let first = self.log.histories[key].writes.len();
-        let mut operation = None;
-        match (&sent.op, self.app.data_types.contains(&key)) {
-            (ClientOp::Put { context, value, .. }, false) => {
-                operation = Some(self.begin_put(client, key, now_ns, (request, context, value)));
+        let (entries, operation) = match &sent.op {
+            ClientOp::Put { context, value, .. } => {
+                (first..first + 1, Some(self.begin_put(client, key, now_ns, (request, context, value))))
             }
-            (ClientOp::Update { op, context, .. }, is_data_type) if is_data_type || first == 0 => {
-                self.begin_change(client, key, (request, op, context.as_ref()));
+            ClientOp::Update { op, context, .. } => {
+                let read = context.as_ref().and_then(|context| self.app.shown.get(&(key, context.clone())));
+                let changes = self.app.keys[key]
+                    .changes
+                    .get_or_insert_with(|| ChangeHistory::new(self.keyspace.name(key), op));
+                let new_id = || {
+                    let id = self.truth.reserve_id();
+                    self.log.changes.insert(request, id);
+                    id
+                };
+                (changes.begin((client, request), op, read, new_id), None)
             }
-            (_, true) => _ = self.app.unjudged_keys.insert(key),
-            _ => {}
-        }
-        let (entries, op) = (first..self.log.histories[key].writes.len(), sent.op.clone());
+            ClientOp::Get(_) | ClientOp::Merge { .. } => (first..first, None),
+        };
         let write = AppWrite {
             key,
             request,
-            op,
+            op: sent.op.clone(),
             entries,
             attempts: 0,
             running: 0,
@@ -208,9 +257,15 @@ impl Clients {
         now_ns: u64,
         (request, context, value): (RequestId, &Context, &Value),
     ) -> Operation {
-        let shown = self.app.shown.get(&(key, context.clone()));
-        let seen: BTreeSet<WriteId> =
-            shown.iter().flat_map(|(state, _)| self.truth.of_siblings(state)).collect();
+        let seen: BTreeSet<WriteId> = match self.app.shown.get(&(key, context.clone())) {
+            Some((state, _)) => self.truth.of_siblings(state).collect(),
+            // The context is made of several responses, or has come by way of another key.
+            None => {
+                let up_to =
+                    |last: &Dot| self.app.keys[key].versions.range(Dot { counter: 0, ..*last }..=*last);
+                context.0.entries().iter().flat_map(up_to).map(|(_, write)| *write).collect()
+            }
+        };
         let deletes = *value == Value::Tombstone;
         let id = self.truth.begin(key, &seen, deletes);
         self.truth.set_client(id, client);
@@ -242,46 +297,6 @@ impl Clients {
         }
     }
 
-    fn begin_change(
-        &mut self,
-        client: usize,
-        key: usize,
-        (request, op, context): (RequestId, &Op, Option<&Context>),
-    ) {
-        let (kind, mut parts) = match op {
-            Op::Counter(amount) => (KeyKind::Counter, vec![check::Change::Increment(*amount)]),
-            Op::Set(op) => (KeyKind::Set, op.adds.iter().map(|it| check::Change::Add(text(it))).collect()),
-            _ => (KeyKind::Register, Vec::new()),
-        };
-        if let Op::Set(op) = op {
-            let shown = context.and_then(|context| self.app.shown.get(&(key, context.clone())));
-            let value = shown.and_then(|(state, _)| MergedValue::of_any(state));
-            for element in &op.removes {
-                let is_shown =
-                    value.iter().flat_map(|it| changes::elements(it, &Path::new())).any(|it| it == element);
-                match shown.filter(|_| !op.adds.contains(element)) {
-                    Some(_) if !is_shown => {}
-                    Some(&(_, read_ns)) => {
-                        parts.push(check::Change::Remove { elements: vec![text(element)], read_ns });
-                    }
-                    None => self.app.unclear_removes.entry(request).or_default().push(text(element)),
-                }
-            }
-        }
-        let history = &mut self.log.histories[key];
-        if self.app.data_types.insert(key) {
-            history.kind = kind.clone();
-        }
-        if history.kind != kind || kind == KeyKind::Register {
-            self.app.unjudged_keys.insert(key);
-        }
-        for change in parts {
-            let (id, client) = (self.truth.reserve_id(), client as u32 + 1);
-            self.log.changes.insert(request, id);
-            history.writes.push(check::Write { id, client, change, seen: Vec::new(), attempts: Vec::new() });
-        }
-    }
-
     /// `failure` is what a failed write would have needed.
     pub(crate) fn end_application_attempt(
         &mut self,
@@ -291,7 +306,12 @@ impl Clients {
         failure: Option<Failure>,
     ) {
         if let Ok(answer) = result {
-            self.app.shown.insert((key, answer.context()), (answer.siblings.clone(), now_ns));
+            if self.app.shown.insert((key, answer.context()), (answer.siblings.clone(), now_ns)).is_none() {
+                let versions = answer.siblings.versions().iter();
+                self.app.keys[key]
+                    .versions
+                    .extend(versions.filter_map(|it| Some((it.dot, self.truth.of_version(it)?))));
+            }
             self.log.add_read(&self.truth, key, request.node, now_ns, &answer.siblings);
         }
         let id = write.and_then(|write| self.end_write_attempt(write, now_ns, result, failure));
@@ -333,7 +353,7 @@ impl Clients {
         };
         write.running -= 1;
         write.may_be_done |= outcome != Outcome::Refused;
-        for entry in &mut self.log.histories[write.key].writes[write.entries.clone()] {
+        for entry in write.entries(&mut self.app.keys[write.key], &mut self.log.histories[write.key]) {
             let attempt = &mut entry.attempts[attempt];
             (attempt.ended_ns, attempt.outcome, attempt.failure) =
                 (now_ns, outcome, failure.take().map(Box::new));
@@ -356,37 +376,38 @@ impl Clients {
 
     /// Call this at the end of the run, because an application can repeat a write at any time. `destroyed` are the changes whose last
     /// copy a fault has destroyed.
-    pub(crate) fn complete_application_writes(&mut self, destroyed: &BTreeSet<RequestId>) {
-        let AppWrites { writes, mut unjudged_keys, mut unclear_removes, .. } = std::mem::take(&mut self.app);
-        let mut unjudged_elements = BTreeSet::new();
+    pub(crate) fn complete_application_writes(
+        &mut self,
+        destroyed: &BTreeSet<RequestId>,
+        has_expired: impl Fn(&Key) -> bool,
+    ) {
+        let AppWrites { writes, mut keys, .. } = std::mem::take(&mut self.app);
         for write in writes {
-            let unclear =
-                unclear_removes.remove(&write.request).filter(|_| write.may_be_done || write.running > 0);
-            unjudged_elements.extend(unclear.into_iter().flatten().map(|element| (write.key, element)));
-            if destroyed.contains(&write.request) && write.entries.len() > 1 {
-                unjudged_keys.insert(write.key);
+            let key = &mut keys[write.key];
+            if let Some(changes) = key.changes.as_mut().filter(|_| write.may_be_done || write.running > 0) {
+                changes.note_maybe_done(write.request);
+                if write.operation.is_some() || destroyed.contains(&write.request) && write.entries.len() > 1
+                {
+                    changes.history.kind = KeyKind::Opaque;
+                }
             }
-            if let Some(operation) = write.operation {
+            if let Some(operation) = write.operation.filter(|_| !key.is_ambiguous) {
                 let entry = &self.log.histories[write.key].writes[write.entries.start];
                 let ended_ns = operation.ended_ns.min(entry.ended_ns());
                 self.history.record(Operation { outcome: entry.outcome(), ended_ns, ..operation });
             }
         }
-        for (key, element) in unjudged_elements {
-            let KeyHistory { writes, final_reads, .. } = &mut self.log.histories[key];
-            writes.retain(|write| match &write.change {
-                check::Change::Add(added) => *added != element,
-                check::Change::Remove { elements, .. } => !elements.contains(&element),
-                _ => true,
-            });
-            for read in final_reads {
-                if let Reading::Elements(shown) = &mut read.value {
-                    shown.remove(&element);
-                }
+        for (index, key) in keys.into_iter().enumerate() {
+            let plain = &mut self.log.histories[index];
+            if key.is_ambiguous {
+                plain.kind = KeyKind::Opaque;
             }
-        }
-        for key in unjudged_keys {
-            self.log.histories[key] = KeyHistory::new(self.keyspace.name(key), KeyKind::Siblings);
+            let Some(mut changes) = key.changes else { continue };
+            if has_expired(&self.keyspace.keys()[index]) {
+                changes.history.kind = KeyKind::Opaque;
+            }
+            let history = changes.finish(plain.final_reads.last().zip(key.final_state.as_ref()));
+            self.log.histories.push(history);
         }
     }
 }

@@ -171,6 +171,7 @@ impl Clients {
     /// Records a read after the cluster has healed. `key` is an index into [`Self::keys`], and `node` is counted from 0.
     pub fn add_final_read(&mut self, key: usize, node: usize, now_ns: u64, answer: &Answer) {
         self.log.add_final_read(&self.truth, key, node, now_ns, &answer.siblings);
+        self.app.add_final_read(key, &answer.siblings);
         self.note_undone_removals(answer);
     }
 

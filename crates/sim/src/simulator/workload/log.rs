@@ -216,9 +216,6 @@ impl RequestLog {
                 Reading::Versions(value.filter_map(|it| Some((self.assignment(it, path)?, 0))).collect())
             }
         };
-        if self.fields.is_empty() {
-            return vec![reading(&(Path::new(), self.histories[key].kind.clone()))];
-        }
         self.fields.iter().map(reading).collect()
     }
 

@@ -2,7 +2,7 @@
 
 use super::ddmin::remove_parts;
 use super::{Search, Size, Trial, steps};
-use crate::scenario::{AppVisit, Scenario};
+use crate::scenario::{AppVisit, ClusterSpec, Scenario};
 use crate::views::report::Report;
 
 const SMALL: Size = Size { visits: 6, ..Size::SMALL };
@@ -28,7 +28,7 @@ fn round(search: &mut Search<'_>) {
     remove_visits(search);
     steps::simplify_environment(search);
     steps::remove_nodes(search);
-    steps::reset_settings(search);
+    steps::reset_settings(search, ClusterSpec::of_application);
     remove_single_visits(search);
     steps::move_events_forward(search);
     steps::simplify_faults(search);

@@ -34,7 +34,7 @@ pub fn round(search: &mut Search<'_>) {
     remove_nodes(search);
     move_events_forward(search);
     remove_unused_clients_and_keys(search);
-    reset_settings(search);
+    reset_settings(search, ClusterSpec::of);
     simplify_visits(search);
     simplify_faults(search);
     round_times(search);
@@ -496,13 +496,13 @@ fn remove_unused_clients_and_keys(search: &mut Search<'_>) {
     try_each(search, &[&|scenario| scenario.cluster.partitions = 8]);
 }
 
-pub(super) fn reset_settings(search: &mut Search<'_>) {
-    let usual = ClusterSpec::of(search.best.cluster.nodes);
+pub(super) fn reset_settings(search: &mut Search<'_>, defaults: fn(u32) -> ClusterSpec) {
+    let usual = defaults(search.best.cluster.nodes);
     let settings: [&dyn Fn(&mut Scenario); 25] = [
         &|scenario| {
             let ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, .. } = scenario.cluster;
             scenario.cluster =
-                ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..ClusterSpec::of(nodes) };
+                ClusterSpec { nodes, partitions, n, r, w, last_write_wins, spares, ..defaults(nodes) };
         },
         &|scenario| scenario.cluster.old_ring = false,
         &|scenario| (scenario.cluster.zones, scenario.cluster.weights) = (0, Vec::new()),

@@ -1,0 +1,74 @@
+//! Adapts the oracles to an application, which can send any request.
+
+use std::ops::RangeInclusive;
+
+use cartwheel_check::Exemption;
+use cartwheel_core::Key;
+use cartwheel_core::listing::Indexer;
+use cartwheel_core::replica::{Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Siblings, Version};
+
+use super::change_log::ChangeLog;
+use super::{Oracle, Promise};
+
+impl Oracle {
+    pub fn serve_application(&mut self, indexer: Indexer) {
+        self.data_types.is_of_application = true;
+        self.expiry.serve_application();
+        self.listing.serve_application(indexer);
+    }
+
+    /// A coordinator that held `before` has made `version` of `write`.
+    pub(super) fn log_version(
+        &mut self,
+        at_ns: u64,
+        key: &Key,
+        write: &Write,
+        before: &Siblings,
+        version: &Version,
+    ) {
+        match &write.value {
+            WriteContent::Changed(mutation) if self.data_types.is_of_application => {
+                // The context of a change carries the microsecond before its coordinator's time.
+                let now = WallTime(write.context.0.latest().0 + 1);
+                self.expiry.on_change(key, before, now, &mut self.findings);
+                self.change_logs.entry(key.clone()).or_default().on_change(
+                    (at_ns, now),
+                    before,
+                    mutation,
+                    version,
+                );
+            }
+            WriteContent::Value(_) if let Some(log) = self.change_logs.get_mut(key) => {
+                log.on_put(at_ns, version);
+            }
+            _ => {}
+        }
+    }
+
+    /// An operator has undone all writes of the periods `undone`.
+    pub fn check_change_logs<'a>(
+        &mut self,
+        final_states: impl Iterator<Item = (&'a Key, &'a Siblings)>,
+        undone: &[RangeInclusive<u64>],
+    ) {
+        for (key, state) in final_states {
+            let Some(log) = self.change_logs.get_mut(key) else { continue };
+            self.findings.count(Promise::Merged, log.cases());
+            for problem in log.check(state, undone) {
+                // Only a counter without a bucket type can lose its siblings to a change of properties.
+                if key.bucket_type() == Key::DEFAULT_TYPE && self.findings.one_value.period(key).is_some() {
+                    self.findings.exempt(Exemption::OneValueBucket);
+                } else {
+                    self.findings.add(Promise::Merged, || format!("at the end {key} {problem}"));
+                }
+            }
+        }
+    }
+
+    /// Returns whether a version of the data type `key` has expired somewhere.
+    pub fn has_expired(&self, key: &Key) -> bool {
+        self.change_logs.get(key).is_some_and(ChangeLog::has_expired)
+    }
+}

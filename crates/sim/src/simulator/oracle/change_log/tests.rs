@@ -1,0 +1,119 @@
+use bytes::Bytes;
+use cartwheel_core::datatype::{Field, FieldKind, FieldOp, FlagOp, MapOp, SetOp};
+use cartwheel_core::id::{NodeId, StoreId};
+use cartwheel_core::version::Actor;
+
+use super::*;
+
+/// A store that acknowledges each write, but may do something else.
+#[derive(Default)]
+struct Forger {
+    log: ChangeLog,
+    state: Siblings,
+    writes: u64,
+    now: WallTime,
+    expiry: Expiry,
+}
+
+impl Forger {
+    fn tombstone(&mut self) -> Version {
+        self.writes += 1;
+        let actor = Actor { node: NodeId(1), store: StoreId(1), boot: 1, sequence: 1 };
+        Version {
+            dot: Dot { actor, counter: self.writes },
+            past: self.state.context().0,
+            request: RequestId(self.writes.into()),
+            written_at: self.now,
+            value: Value::Tombstone,
+            expiry: self.expiry,
+        }
+    }
+
+    fn change(&mut self, asked: &Op, done: &Op) {
+        let mut version = self.tombstone();
+        let mutation = |op: &Op| Mutation { op: op.clone(), context: None };
+        let mut value =
+            MergedValue::of_any(&self.state).map_or_else(|| DataType::new(done.kind()), |it| (*it).clone());
+        value.apply(&mutation(done), version.dot, version.request).unwrap();
+        version.value = Value::DataType(value.into());
+        self.log.on_change((0, self.now), &self.state, &mutation(asked), &version);
+        self.log.on_acknowledged(version.dot);
+        self.state = Siblings::from_versions(vec![version]);
+    }
+
+    fn after(op: &Op) -> Self {
+        let mut forger = Self::default();
+        forger.change(op, op);
+        forger
+    }
+
+    fn problems(&mut self) -> String {
+        self.log.check(&self.state, &[]).join("; ")
+    }
+}
+
+fn nested(op: MapOp) -> Op {
+    Op::Map(MapOp { removes: Vec::new(), updates: vec![("outer".into(), FieldOp::Map(op))] })
+}
+
+fn field(op: FieldOp) -> Op {
+    nested(MapOp { removes: Vec::new(), updates: vec![("f".into(), op)] })
+}
+
+fn adding(element: &'static str) -> [Op; 7] {
+    let adds = vec![Bytes::from(element)];
+    let set = SetOp { adds: adds.clone(), removes: Vec::new() };
+    [
+        Op::Counter(element.len() as i64),
+        Op::Set(set.clone()),
+        Op::GSet(adds.clone()),
+        Op::Hll { precision: 10, adds },
+        field(FieldOp::Counter(-(element.len() as i64))),
+        field(FieldOp::Set(set)),
+        field(FieldOp::Register(element.into())),
+    ]
+}
+
+#[test]
+fn a_change_that_is_not_done_as_asked_is_found() {
+    let remove = nested(MapOp {
+        removes: vec![Field { name: "f".into(), kind: FieldKind::Flag }],
+        updates: Vec::new(),
+    });
+    let [on, off] = [FlagOp::Enable, FlagOp::Disable].map(|op| field(FieldOp::Flag(op)));
+    let flags = [(on.clone(), off.clone()), (off.clone(), on), (off, remove)];
+    for (first, second) in adding("a").into_iter().zip(adding("bb")).chain(flags) {
+        for done in [&second, &first] {
+            let mut forger = Forger::after(&first);
+            forger.change(&second, done);
+            assert_eq!(forger.problems().is_empty(), *done == second, "{second:?}: {}", forger.problems());
+        }
+    }
+}
+
+#[test]
+fn a_value_goes_with_its_delete_and_not_without() {
+    for op in adding("a") {
+        let mut forger = Forger::after(&op);
+        assert!(!forger.log.check(&Siblings::default(), &[]).is_empty(), "{op:?}");
+        let delete = forger.tombstone();
+        forger.log.on_put(0, &delete);
+        assert_eq!(forger.problems(), "");
+        forger.log.on_acknowledged(delete.dot);
+        assert!(forger.problems().contains("an acknowledged delete had seen"), "{op:?}");
+        forger.state = Siblings::default();
+        assert_eq!(forger.problems(), "");
+    }
+}
+
+#[test]
+fn a_change_must_not_revive_an_expired_value() {
+    for (first, second) in adding("a").iter().zip(&adding("bb")).take(6) {
+        let mut forger = Forger { expiry: Expiry(WallTime(5)), ..Forger::default() };
+        forger.change(first, first);
+        assert!(forger.log.check(&forger.state.expired(WallTime(5)), &[]).is_empty());
+        forger.now = WallTime(5);
+        forger.change(second, second);
+        assert_ne!(forger.problems(), "", "{first:?}");
+    }
+}
