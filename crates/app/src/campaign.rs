@@ -2,26 +2,30 @@
 
 mod progress;
 mod seeds;
+mod summary;
 mod verdict;
 
-use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use cartwheel_core::bucket::Props;
+use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::application::Ticket;
 use cartwheel_sim::cause::{Cause, Effort, Suspects};
-use cartwheel_sim::report::{Judgement, Ruling};
 use cartwheel_sim::{BUILD, Scenario, ScenarioFile, application};
 use serde::{Deserialize, Serialize};
 
 use self::progress::Progress;
-use self::seeds::Seeds;
+use self::seeds::{Runner, Seeds};
+pub use self::summary::Summary;
 use self::verdict::{Kind, cause, counted, whose_fault};
 use crate::program::{CHECK, SETUP, Subject};
-use crate::run::{Outcome, Tally, run};
+use crate::run::{Outcome, run};
 use crate::story::Story;
 
 /// This variable names a shrunk file or a seed, which then replaces the seeds of a test.
@@ -41,27 +45,8 @@ pub struct Settings {
     pub test: String,
     /// The words of the command that runs the test again.
     pub command: Vec<String>,
-}
-
-/// The result of a campaign in which no seed has failed.
-#[derive(Clone, Debug, Default, Serialize)]
-#[non_exhaustive]
-pub struct Summary {
-    /// The number of seeds that were run.
-    pub seeds: u64,
-    /// The number of visits of each name that ended without an error.
-    pub visits: BTreeMap<String, u64>,
-    /// The number of visits of each name that an error of the client has ended.
-    pub errors: BTreeMap<String, u64>,
-    /// The number of visits of each name that have crashed, because the test asks for crashes.
-    pub crashes: BTreeMap<String, u64>,
-    /// The digest of the run with the first seed.
-    pub trace_digest: String,
-    #[serde(flatten)]
-    judgement: Judgement,
-    /// Each error comes from the lowest seed that has one, so the order of the runs does not matter.
     #[serde(skip)]
-    first_errors: BTreeMap<String, (u64, String)>,
+    pub flaw: Option<Flaw>,
 }
 
 /// A seed has failed, or the campaign could check nothing. [`Display`](fmt::Display) gives the whole story.
@@ -94,6 +79,7 @@ pub fn fuzz(subject: &dyn Subject, settings: &Settings) -> Result<Summary, Box<F
     let seed = replay.as_ref().and_then(|value| value.to_str()?.parse::<u64>().ok());
     let file = replay.filter(|_| seed.is_none());
     let scenario = cartwheel_scenarios::load_for_application(file.as_ref().unwrap_or(&settings.scenario))?;
+    let scenario = scenario.with_flaw(settings.flaw);
     let campaign = Campaign {
         subject,
         settings,
@@ -149,13 +135,37 @@ impl Campaign<'_> {
 
     /// Runs a seed twice, and fails if the runs differ.
     fn tell(&self, scenario: &Scenario, seed: u64) -> Result<Outcome, Box<Failure>> {
-        let [first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::told()));
+        let [mut first, second] = [(); 2].map(|()| self.run(scenario, seed, Story::told()));
         let is_same =
             first.report.trace_digest == second.report.trace_digest && Kind::of(&first) == Kind::of(&second);
         match first.story.first_difference(&second.story) {
-            None if is_same => Ok(first),
-            difference => Err(not_deterministic(seed, difference)),
+            None if is_same => {
+                first.story.place =
+                    first.invalid.as_ref().and_then(|(_, ticket)| self.place_of(scenario, seed, *ticket));
+                Ok(first)
+            }
+            None => Err(self.not_deterministic(seed, None)),
+            Some((difference, ticket)) => {
+                let place = ticket.and_then(|ticket| self.place_of(scenario, seed, ticket));
+                let place =
+                    place.map(|place| format!("\nThe application sends it at {place}.")).unwrap_or_default();
+                Err(self.not_deterministic(seed, Some(difference + &place)))
+            }
         }
+    }
+
+    fn place_of(&self, scenario: &Scenario, seed: u64, request: Ticket) -> Option<String> {
+        self.run(scenario, seed, Story::locating(request)).story.place
+    }
+
+    fn not_deterministic(&self, seed: u64, difference: Option<String>) -> Box<Failure> {
+        let difference = difference
+            .unwrap_or_else(|| "No request was seen to differ, but the runs end differently.\n".into());
+        let story = format!(
+            "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n{}",
+            self.subject.advice_on_determinism()
+        );
+        Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
     }
 
     fn search(&self, scenario: &Scenario, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
@@ -163,18 +173,16 @@ impl Campaign<'_> {
         if Kind::of(&first).is_some() {
             return Err(self.explain(scenario, &first));
         }
-        let summary =
-            Mutex::new(Summary { trace_digest: first.report.trace_digest.clone(), ..Summary::default() });
+        let summary = Mutex::new(Summary::of(first));
         let add = |outcome: Outcome| {
             let mut summary = summary.lock().expect("no thread panics with the lock");
             summary.add(outcome);
             self.progress.set(format!("{} of {} seeds", summary.seeds, seeds.end - seeds.start));
         };
-        add(first);
         let queue = Mutex::new(Seeds::new(seeds.start + 1..seeds.end));
         let queue = || queue.lock().expect("no thread panics with the lock");
-        let work = |subject: &dyn Subject| {
-            for seed in std::iter::from_fn(|| queue().take()) {
+        let work = |subject: &dyn Subject, runner| {
+            for seed in std::iter::from_fn(|| queue().take(runner)) {
                 let outcome = self.run_in(subject, scenario, seed, Story::default());
                 if subject.has_quit() {
                     return queue().put_back(seed);
@@ -187,18 +195,21 @@ impl Campaign<'_> {
         };
         std::thread::scope(|scope| {
             for subject in (1..self.settings.threads).map(|_| self.subject).chain(self.subject.workers()) {
-                scope.spawn(move || work(subject));
+                scope.spawn(move || work(subject, Runner::Worker));
             }
-            work(self.subject);
+            work(self.subject, Runner::Main);
         });
         // A worker may have put its seed back after all others had ended.
-        work(self.subject);
+        work(self.subject, Runner::Main);
         let failing = queue().failing;
         match failing {
-            None => summary.into_inner().expect("no thread panics with the lock").checked(self.subject),
+            None => summary
+                .into_inner()
+                .expect("no thread panics with the lock")
+                .checked(self.subject.definition()),
             Some(seed) => match self.tell(scenario, seed)? {
                 outcome if Kind::of(&outcome).is_some() => Err(self.explain(scenario, &outcome)),
-                _ => Err(not_deterministic(seed, None)),
+                _ => Err(self.not_deterministic(seed, None)),
             },
         }
     }
@@ -219,7 +230,7 @@ impl Campaign<'_> {
             application::shrink(first.spelled_out.clone(), first.report.clone(), &mut trial, &may_continue);
         let outcome = match self.tell(&small, small.seed.unwrap_or(seed)) {
             Ok(outcome) if Kind::of(&outcome) == kind => outcome,
-            Ok(_) => return not_deterministic(seed, None),
+            Ok(_) => return self.not_deterministic(seed, None),
             Err(failure) => return failure,
         };
         let was = counted(first.spelled_out.app_visit.len(), "visit");
@@ -251,9 +262,8 @@ impl Campaign<'_> {
         );
         let comment: String =
             comment.lines().map(|line| format!("# {}\n", line.replace(char::is_control, " "))).collect();
-        let written = std::fs::create_dir_all(&self.settings.failures).and_then(|()| {
-            std::fs::write(&path, comment + "\n" + &self.original.with_base(small.clone()).to_file())
-        });
+        let text = comment + "\n" + &self.original.with_base(small.clone()).to_file_for_application();
+        let written = replace_file(&path, &text);
         written.map_err(|error| format!("{}: cannot write it: {error}", path.display()))?;
         self.read_back(&path, outcome)
             .map_err(|why| format!("WARNING       {} DOES NOT REPEAT THE RUN: {why}", path.display()))?;
@@ -261,7 +271,7 @@ impl Campaign<'_> {
     }
 
     fn read_back(&self, path: &Path, outcome: &Outcome) -> Result<(), String> {
-        let copy = cartwheel_scenarios::load_for_application(path)?;
+        let copy = cartwheel_scenarios::load_for_application(path)?.with_flaw(self.settings.flaw);
         let seed = copy.seed.unwrap_or(1);
         let again = self
             .progress
@@ -278,9 +288,7 @@ impl Campaign<'_> {
         let trace_digest = outcome.report.trace_digest.clone();
         if Kind::of(&outcome).is_none() {
             progress::print(&format!("{REPLAY}: {} does not fail; no other seed was run", file.display()));
-            let mut summary = Summary { trace_digest, ..Summary::default() };
-            summary.add(outcome);
-            return Ok(summary);
+            return Ok(Summary::of(outcome));
         }
         let is_as_written = std::fs::read_to_string(file).is_ok_and(|text| text.contains(&trace_digest));
         let how =
@@ -315,13 +323,13 @@ impl Campaign<'_> {
     fn why(&self, outcome: &Outcome) -> Cause {
         let (scenario, report, kind) = (&outcome.spelled_out, &outcome.report, Kind::of(outcome));
         let mut cause = Cause::default();
-        if let Some(Kind::Store(symptom)) = kind {
+        if let Some(Kind::Store(symptom) | Kind::KnownLimit(symptom)) = kind {
             cause = Cause::of_run(report, symptom, |on_recording| {
                 let scenario = &self.original.with_base(scenario.clone());
                 run(self.subject, &self.types, scenario, report.seed, Story::default(), Some(on_recording));
             });
         } else if let Some((who, mistake)) = &outcome.mistake {
-            cause.say(format!("{who} fails at {}", mistake.place));
+            cause.say(format!("{who} fails at {}", outcome.story.place.as_ref().unwrap_or(&mistake.place)));
             outcome.story.explain(who, &mut cause);
         }
         // An application can be slow, and may have been shrunk for too short a time.
@@ -341,77 +349,15 @@ impl Campaign<'_> {
     }
 }
 
-fn not_deterministic(seed: u64, difference: Option<String>) -> Box<Failure> {
-    let difference =
-        difference.unwrap_or_else(|| "No request was seen to differ, but the runs end differently.\n".into());
-    let story = format!(
-        "The application is not deterministic: two runs of seed {seed} differ, so no failure could be replayed. {difference}\n\
-         It may read the wall clock, draw random numbers of its own, follow the order of a hash table, or keep state from one run to \
-         the next. Take times from the visit's `now`, and random numbers from its `random`."
-    );
-    Box::new(Failure { story, seed: Some(seed), ..Failure::default() })
-}
-
-impl Summary {
-    fn add(&mut self, outcome: Outcome) {
-        self.seeds += 1;
-        self.judgement.add(&outcome.report.judgement);
-        for ruling in self.judgement.guarantees.values_mut().filter(|ruling| ruling.cases() == 0) {
-            *ruling = Ruling::NotChecked { why: "no request was a case on which its judge can rule".into() };
-        }
-        for (name, Tally { done, errors, crashes, first_error }) in outcome.tallies {
-            *self.visits.entry(name.clone()).or_default() += done;
-            if crashes > 0 {
-                *self.crashes.entry(name.clone()).or_default() += crashes;
-            }
-            if let Some(error) = first_error {
-                *self.errors.entry(name.clone()).or_default() += errors;
-                let error = (outcome.report.seed, error);
-                let first = self.first_errors.entry(name).or_insert_with(|| error.clone());
-                *first = error.min(first.clone());
-            }
-        }
-    }
-
-    /// A visit that never succeeds would let the test pass without testing it.
-    fn checked(self, subject: &dyn Subject) -> Result<Self, Box<Failure>> {
-        let definition = subject.definition();
-        let names = definition
-            .has_setup
-            .then_some(SETUP)
-            .into_iter()
-            .chain(definition.visits.iter().map(String::as_str));
-        let Some(name) = names.into_iter().find(|name| self.visits.get(*name).is_none_or(|done| *done == 0))
-        else {
-            return Ok(self);
-        };
-        let why = match self.first_errors.get(name) {
-            Some((_, error)) => format!("ended with an error each time, such as: {error}"),
-            None => "never began; use a longer scenario, or more seeds".into(),
-        };
-        Err(format!(
-            "The test has not checked `{name}`: in {}, it {why}",
-            counted(self.seeds as usize, "seed")
-        )
-        .into())
-    }
-}
-
-impl fmt::Display for Summary {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "ran           {}, and none fails", counted(self.seeds as usize, "seed"))?;
-        for (name, done) in &self.visits {
-            write!(f, "{name:13} {done} done")?;
-            if let Some(crashes) = self.crashes.get(name) {
-                write!(f, ", {crashes} crashed")?;
-            }
-            if let Some((errors, (_, first))) = self.errors.get(name).zip(self.first_errors.get(name)) {
-                write!(f, ", {errors} ended by an error, such as: {first}")?;
-            }
-            writeln!(f)?;
-        }
-        write!(f, "{}", self.judgement)
-    }
+/// Neither a crash nor another test with the same name leaves a part of the file.
+fn replace_file(path: &Path, text: &str) -> io::Result<()> {
+    let directory = path.parent().unwrap_or(Path::new("."));
+    std::fs::create_dir_all(directory)?;
+    let mut file = tempfile::Builder::new().make_in(directory, |path| File::create_new(path))?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(())
 }
 
 impl fmt::Display for Failure {

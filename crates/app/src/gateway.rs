@@ -6,26 +6,41 @@
 mod http;
 mod node;
 mod pb;
+mod traffic;
+mod validity;
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
-use cartwheel_core::Key;
 use cartwheel_core::id::CallId;
+use cartwheel_core::{ClientError, ClientOp, Key};
 use cartwheel_riak::props::OwnerProps;
 use cartwheel_riak::serve::{self, Step};
 use cartwheel_sim::application::{AppInput, AttemptFailure, Cluster, Link, Ticket};
 
 use self::node::{Answered, Question, SimulatedNode};
-use crate::program::{Reply, Request};
+pub use self::traffic::Traffic;
+use self::validity::KeysOfActors;
+use crate::program::{Definition, Reply, Request};
 use crate::story::Story;
 
 /// A ticket with this bit belongs to the timeout of a request.
 const TIMEOUT: Ticket = 1 << 62;
 
-pub struct Gateway {
+pub struct InvalidRequest {
+    pub ticket: Ticket,
+    pub client: usize,
+    pub why: String,
+}
+
+pub struct Gateway<'a> {
+    pub first_invalid: Option<InvalidRequest>,
+    /// The run takes the counts of each client from here.
+    pub traffic: BTreeMap<usize, Traffic>,
+    definition: &'a Definition,
+    keys_of_actors: KeysOfActors,
     n: u8,
     requests: BTreeMap<Ticket, Served>,
     /// These replies come when their tickets are woken.
@@ -39,12 +54,39 @@ struct Served {
     steps: Pin<Box<dyn Future<Output = Reply>>>,
     /// The last step for a key.
     call: Option<(CallId, Key)>,
+    is_writing: bool,
     has_reached_node: bool,
 }
 
-impl Gateway {
-    pub fn new(n: u8) -> Self {
-        Self { n, requests: BTreeMap::new(), on_their_way: BTreeMap::new() }
+/// Returns whether the cluster has done what `input` belongs to, or has refused it because of the data.
+fn is_answer(input: &AppInput) -> bool {
+    use ClientError::{Invalid, Refused, SiblingsTooLarge, Unfit};
+    matches!(
+        input,
+        AppInput::Executed(
+            _,
+            Ok(_) | Err(AttemptFailure::Error(Unfit(_) | Refused(_) | Invalid(_) | SiblingsTooLarge { .. }))
+        ) | AppInput::Listed(_, Ok(_))
+            | AppInput::Changed(_, Ok(()))
+    )
+}
+
+impl<'a> Gateway<'a> {
+    pub fn new(definition: &'a Definition, n: u8) -> Self {
+        Self {
+            first_invalid: None,
+            traffic: BTreeMap::new(),
+            definition,
+            keys_of_actors: KeysOfActors::default(),
+            n,
+            requests: BTreeMap::new(),
+            on_their_way: BTreeMap::new(),
+        }
+    }
+
+    /// Returns whether nobody waits for a request or sleeps.
+    pub fn is_idle(&self) -> bool {
+        self.requests.is_empty() && self.on_their_way.is_empty()
     }
 
     pub fn send(
@@ -54,10 +96,12 @@ impl Gateway {
         request: Request,
         timeout_ns: Option<u64>,
     ) {
-        let questions = Rc::new(SimulatedNode::new(self.n, node, ticket));
+        let n = cluster.status(node).map_or(u8::MAX, |status| status.cluster().homes_per_key());
+        let questions = Rc::new(SimulatedNode::new(n, node, ticket));
         let asked = Rc::clone(&questions);
         let steps = Box::pin(async move {
             match request {
+                Request::Malformed(status) => Reply::Http(Box::new(http::malformed(&asked, status))),
                 Request::Connect => Reply::Done,
                 Request::Frame(frame) => Reply::Frames(pb::serve(&asked, frame).await),
                 Request::Http(request) => Reply::Http(Box::new(http::serve(&asked, *request).await)),
@@ -66,8 +110,10 @@ impl Gateway {
         if let Some(timeout_ns) = timeout_ns {
             cluster.wake(ticket | TIMEOUT, timeout_ns);
         }
-        self.requests
-            .insert(ticket, Served { client, node, questions, steps, call: None, has_reached_node: false });
+        self.requests.insert(
+            ticket,
+            Served { client, node, questions, steps, call: None, is_writing: false, has_reached_node: false },
+        );
         self.advance(cluster, story, ticket);
     }
 
@@ -92,6 +138,7 @@ impl Gateway {
         story: &mut Story,
         input: AppInput,
     ) -> Option<(Ticket, Reply)> {
+        let is_answer = is_answer(&input);
         let (ticket, answered) = match input {
             AppInput::Woken(ticket) if ticket & TIMEOUT != 0 => {
                 let ticket = ticket & !TIMEOUT;
@@ -104,6 +151,7 @@ impl Gateway {
                     Ok(answer) => {
                         let served = self.requests.get(&ticket)?;
                         let (_, key) = served.call.as_ref()?;
+                        self.keys_of_actors.learn(key, &answer);
                         // The node may have stopped while its response was on the way.
                         let status = std::iter::once(served.node)
                             .chain(0..self.n.into())
@@ -128,6 +176,9 @@ impl Gateway {
         };
         let served = self.requests.get_mut(&ticket)?;
         served.has_reached_node = true;
+        if is_answer {
+            *self.traffic.entry(served.client).or_default() += Traffic::answer(served.is_writing);
+        }
         served.questions.answer(answered);
         Some((ticket, self.advance(cluster, story, ticket)?))
     }
@@ -138,20 +189,20 @@ impl Gateway {
             let served = self.requests.get_mut(&ticket)?;
             let (client, node) = (served.client, served.node);
             let question = match served.steps.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-                Poll::Ready(reply) if served.call.is_some() => {
-                    return self.requests.remove(&ticket).map(|_| reply);
-                }
-                Poll::Ready(reply) => {
-                    if let Some(ns) = self.round_trip_ns(cluster, ticket) {
-                        self.reply_after(cluster, ticket, ns, reply);
-                    }
-                    return None;
-                }
+                Poll::Ready(reply) => return self.finish(cluster, ticket, reply),
                 Poll::Pending => served.questions.take_question(),
             };
+            if !matches!(question, Question::Props(_)) {
+                served.is_writing =
+                    matches!(&question, Question::Execute(step) if !matches!(step.op, ClientOp::Get(_)));
+                *self.traffic.entry(client).or_default() += Traffic::request(served.is_writing);
+            }
             match question {
                 Question::Execute(Step { request, key, op, timeout, is_get_for_write }) => {
                     story.begin_execution(cluster.now_ns(), (ticket, client, node), (request, &key, &op));
+                    if let Some(why) = self.keys_of_actors.complaint(&key, &op) {
+                        self.first_invalid.get_or_insert(InvalidRequest { ticket, client, why });
+                    }
                     let execute = if is_get_for_write { Cluster::get_for_write } else { Cluster::execute };
                     let call = execute(cluster, ticket, (client, node), (request, key.clone(), op), timeout);
                     served.call = Some((call, key));
@@ -177,6 +228,24 @@ impl Gateway {
             }
             return None;
         }
+    }
+
+    fn finish(&mut self, cluster: &mut Cluster<'_, '_>, ticket: Ticket, reply: Reply) -> Option<Reply> {
+        let served = self.requests.get(&ticket)?;
+        let type_exists = |name: &[u8]| {
+            self.definition.bucket_types.iter().any(|(declared, _)| declared.as_bytes() == name)
+                || cluster.has_type(name)
+        };
+        if let Some(why) = served.questions.validity.take().complaint(type_exists) {
+            self.first_invalid.get_or_insert(InvalidRequest { ticket, client: served.client, why });
+            *self.traffic.entry(served.client).or_default() += Traffic::answer(served.is_writing);
+        }
+        if served.call.is_some() {
+            return self.requests.remove(&ticket).map(|_| reply);
+        }
+        let ns = self.round_trip_ns(cluster, ticket)?;
+        self.reply_after(cluster, ticket, ns, reply);
+        None
     }
 
     /// Returns `None` if the request cannot reach its node. Then its client is refused, or waits in vain.

@@ -11,6 +11,8 @@ use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cartwheel_sim::application::{EPOCH_NS, Ticket};
+use http::StatusCode;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use crate::campaign::{Failure, Settings, Summary, fuzz};
@@ -39,6 +41,8 @@ enum Line<'a> {
         /// The wall clock shows this time when `now_ns` is 0.
         epoch_ns: u64,
         nodes: &'a [Vec<u32>],
+        /// The `Send` with this ticket should have a `place`.
+        locate: Option<Ticket>,
     },
     Begin {
         now_ns: u64,
@@ -80,11 +84,12 @@ enum Step {
         headers: Vec<(String, String)>,
         body: String,
         timeout_ns: u64,
+        place: Option<String>,
     },
     Sleep(Ticket, u64),
     Abandon(Ticket),
     Note(usize, String),
-    Fail(usize, Mistake),
+    Fail(IgnoredAny, Mistake),
     End(usize, Ending),
 }
 
@@ -168,12 +173,12 @@ impl Process {
         } else {
             pipes.send(line).and_then(|()| pipes.receive::<Vec<Step>>())
         };
-        steps.and_then(|steps| steps.into_iter().map(action).collect()).unwrap_or_else(|message| {
+        steps.map(|steps| steps.into_iter().flat_map(actions).collect()).unwrap_or_else(|message| {
             if let Some(on_error) = self.on_error {
                 on_error(&message);
             }
             self.has_quit.store(true, Ordering::Relaxed);
-            vec![Action::Fail { client: 0, mistake: Mistake { place: "a worker".into(), message } }]
+            vec![Action::Fail(Mistake { place: "a worker".into(), message })]
         })
     }
 }
@@ -183,9 +188,15 @@ impl Subject for Process {
         &self.definition
     }
 
-    fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_> {
-        self.exchange(&Line::Start { seed, epoch_ns: EPOCH_NS, nodes });
+    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_> {
+        self.exchange(&Line::Start { seed, epoch_ns: EPOCH_NS, nodes, locate });
         Box::new(self)
+    }
+
+    fn advice_on_determinism(&self) -> &'static str {
+        "Python's own clocks and random numbers are simulated, so the likely cause is a native library with its own. Pass it a seed, an id \
+         or the time from Python, such as `random.getrandbits(32)`. The application may also keep state from one run to the next, or \
+         depend on the addresses of objects."
     }
 
     fn workers(&self) -> Vec<&dyn Subject> {
@@ -223,28 +234,30 @@ impl Program for &Process {
     }
 }
 
-fn action(step: Step) -> Result<Action, String> {
-    Ok(match step {
-        Step::Send { ticket, client, node, method, path, headers, body, timeout_ns } => {
+fn actions(mut step: Step) -> impl Iterator<Item = Action> {
+    let place = if let Step::Send { place, .. } = &mut step { place.take() } else { None };
+    place.map(Action::Place).into_iter().chain([action(step)])
+}
+
+fn action(step: Step) -> Action {
+    match step {
+        Step::Send { ticket, client, node, method, path, headers, body, timeout_ns, .. } => {
+            let is_too_long = path.len() >= usize::from(u16::MAX);
             let head = http::Request::builder().method(&*method).uri(path);
             let head = headers.iter().fold(head, |head, (name, value)| head.header(name, &*bytes(value)));
-            let request = head
-                .body(bytes(&body))
-                .map_err(|error| format!("a request of the application is invalid: {error}"))?;
-            Action::Send {
-                ticket,
-                client,
-                node,
-                request: Request::Http(Box::new(request)),
-                timeout_ns: Some(timeout_ns),
-            }
+            let request = match head.body(bytes(&body)) {
+                Ok(request) => Request::Http(Box::new(request)),
+                Err(_) if is_too_long => Request::Malformed(StatusCode::URI_TOO_LONG),
+                Err(_) => Request::Malformed(StatusCode::BAD_REQUEST),
+            };
+            Action::Send { ticket, client, node, request, timeout_ns: Some(timeout_ns) }
         }
         Step::Sleep(ticket, ns) => Action::Sleep(ticket, ns),
         Step::Note(client, text) => Action::Note { client, text },
         Step::Abandon(ticket) => Action::Abandon(ticket),
-        Step::Fail(client, mistake) => Action::Fail { client, mistake },
+        Step::Fail(_, mistake) => Action::Fail(mistake),
         Step::End(client, ending) => Action::End { client, ending },
-    })
+    }
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -14,6 +14,8 @@ pub struct Definition {
     pub visits: Vec<String>,
     pub has_setup: bool,
     pub has_check: bool,
+    #[serde(default)]
+    pub allows_invalid_requests: bool,
     /// The name and the properties of each type, as Riak's JSON has them.
     pub bucket_types: Vec<(String, Map<String, Value>)>,
 }
@@ -21,8 +23,12 @@ pub struct Definition {
 pub trait Subject: Sync {
     fn definition(&self) -> &Definition;
 
-    /// Creates the application for one run. `nodes` has the nodes that each client knows.
-    fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_>;
+    /// Creates the application for one run. `nodes` has the nodes that each client knows. When the program sends the request `locate`,
+    /// it names its [place](Action::Place). That is too slow for all requests.
+    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_>;
+
+    /// Says why two runs can differ in this language, and what to do.
+    fn advice_on_determinism(&self) -> &'static str;
 
     /// Returns further processes of the application. Each runs seeds of the search beside this one.
     fn workers(&self) -> Vec<&dyn Subject> {
@@ -74,11 +80,10 @@ pub enum Action {
         client: usize,
         text: String,
     },
-    /// A task has failed beside the visit of the client.
-    Fail {
-        client: usize,
-        mistake: Mistake,
-    },
+    /// The application has sent the request to locate from this file and line.
+    Place(String),
+    /// A task has failed beside the visits.
+    Fail(Mistake),
     End {
         client: usize,
         ending: Ending,
@@ -91,6 +96,8 @@ pub enum Request {
     Connect,
     Frame(Bytes),
     Http(Box<http::Request<Bytes>>),
+    /// No server can parse this request of HTTP.
+    Malformed(http::StatusCode),
 }
 
 #[derive(Debug)]

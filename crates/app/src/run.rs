@@ -10,9 +10,9 @@ use cartwheel_sim::application::{self, AppInput, Application, Cluster, Ticket};
 use cartwheel_sim::trace::Recording;
 use cartwheel_sim::{Observers, Report, Scenario, ScenarioFile};
 
-use crate::gateway::Gateway;
+use crate::gateway::{Gateway, InvalidRequest, Traffic};
 use crate::program::{Action, CHECK, Definition, Ending, Event, Mistake, Program, SETUP, Subject, Task};
-use crate::story::Story;
+use crate::story::{Story, one_line};
 
 /// No program gets as far as these tickets.
 const PREPARATION: Ticket = 1 << 61;
@@ -20,9 +20,11 @@ const WATCH: Ticket = PREPARATION + 1;
 
 const SECOND_NS: u64 = 1_000_000_000;
 const POLL_NS: u64 = 10_000_000;
-/// Faults can keep nodes from learning of the bucket types. After this time, the visits begin anyway.
+/// Faults can keep nodes from learning of the bucket types. After this time, the visits begin as soon as the types exist.
 const PREPARATION_NS_MAX: u64 = 3 * SECOND_NS;
 const VISIT_NS_MAX: u64 = 600 * SECOND_NS;
+/// Tasks go on for this time after the last visit, and after the check. One that writes for ever would keep the copies from agreeing.
+const BACKGROUND_NS_MAX: u64 = 10 * SECOND_NS;
 
 pub struct Outcome {
     pub report: Report,
@@ -30,6 +32,8 @@ pub struct Outcome {
     pub spelled_out: Scenario,
     /// The first mistake, and the visit that made it.
     pub mistake: Option<(String, Mistake)>,
+    /// If that mistake is an invalid request, this has the name of the visit, and the request.
+    pub invalid: Option<(String, Ticket)>,
     pub tallies: BTreeMap<String, Tally>,
     pub story: Story,
 }
@@ -41,13 +45,14 @@ pub struct Tally {
     /// An error of the client has ended these visits.
     pub errors: u64,
     pub crashes: u64,
+    pub traffic: Traffic,
     pub first_error: Option<String>,
 }
 
 struct Run<'a> {
     definition: &'a Definition,
     program: Box<dyn Program + 'a>,
-    gateway: Gateway,
+    gateway: Gateway<'a>,
     story: Story,
     founders: u32,
     clients: usize,
@@ -56,7 +61,13 @@ struct Run<'a> {
     waiting: Option<(u64, bool)>,
     /// The visit of each busy client, and the time of its start.
     tasks: BTreeMap<usize, (Task, u64)>,
+    /// The requests of each client count for the visit that it has begun last.
+    latest_tasks: BTreeMap<usize, Task>,
+    last_end_ns: u64,
+    /// While the tasks in the background stand still, their inputs wait here for the check.
+    held: Option<Vec<AppInput>>,
     is_watching: bool,
+    invalid: Option<(String, Ticket)>,
     mistake: Option<(String, Mistake)>,
     tallies: BTreeMap<String, Tally>,
 }
@@ -73,15 +84,19 @@ pub fn run(
     let definition = subject.definition();
     let mut run = Run {
         definition,
-        program: subject.start(seed, &known_nodes(scenario)),
-        gateway: Gateway::new(scenario.cluster.n),
+        program: subject.start(seed, &known_nodes(scenario), story.locate),
+        gateway: Gateway::new(definition, scenario.cluster.n),
         story,
         founders: scenario.cluster.nodes,
         clients: scenario.workload.clients as usize,
         types,
         waiting: Some((0, definition.has_setup)),
         tasks: BTreeMap::new(),
+        latest_tasks: BTreeMap::new(),
+        last_end_ns: 0,
+        held: None,
         is_watching: false,
+        invalid: None,
         mistake: None,
         tallies: BTreeMap::new(),
     };
@@ -90,8 +105,9 @@ pub fn run(
     let (report, spelled_out) =
         application::run_with_keys(scenario, &scenario.further, seed, &mut run, observers);
     run.program.finish();
-    let Run { mistake, tallies, story, .. } = run;
-    Outcome { report, spelled_out, mistake, tallies, story }
+    (0..run.clients).for_each(|client| run.count_traffic(client));
+    let Run { mistake, invalid, tallies, story, .. } = run;
+    Outcome { report, spelled_out, mistake, invalid, tallies, story }
 }
 
 /// A client knows the founders of its zone, or else all. Each client begins with another one.
@@ -118,7 +134,7 @@ impl Application for Run<'_> {
     }
 
     fn is_busy(&self) -> bool {
-        self.mistake.is_none() && (self.waiting.is_some() || !self.tasks.is_empty())
+        self.mistake.is_none() && (self.waiting.is_some() || self.has_work())
     }
 
     fn handle(&mut self, cluster: &mut Cluster<'_, '_>, input: AppInput) {
@@ -153,9 +169,13 @@ impl Application for Run<'_> {
                 if self.definition.has_check && self.tallies.get(SETUP).is_none_or(|it| it.done > 0) =>
             {
                 self.begin(cluster, once(CHECK));
+                self.held.take().into_iter().flatten().for_each(|input| self.handle(cluster, input));
             }
+            input if let Some(held) = &mut self.held => held.push(input),
             input => {
-                if let Some((ticket, reply)) = self.gateway.handle(cluster, &mut self.story, input) {
+                let reply = self.gateway.handle(cluster, &mut self.story, input);
+                self.judge_requests(cluster);
+                if let Some((ticket, reply)) = reply.filter(|_| self.mistake.is_none()) {
                     self.step(cluster, Event::Reply(ticket, reply));
                 }
             }
@@ -169,7 +189,9 @@ impl Run<'_> {
         let Some((since_ns, needs_setup)) = self.waiting else { return false };
         let serving =
             (0..self.founders).find(|node| cluster.status(*node).is_some_and(|status| status.serves()));
-        let is_late = cluster.now_ns() >= since_ns + PREPARATION_NS_MAX;
+        let types_exist = self.types.iter().all(|(name, _)| cluster.has_type(name.as_bytes()));
+        let is_late =
+            cluster.now_ns() >= since_ns + if types_exist { PREPARATION_NS_MAX } else { VISIT_NS_MAX };
         let next = serving.and_then(|node| Some((node, self.next_change(&cluster.status(node)?)?)));
         let has_types = serving.is_some() && next.is_none();
         if let Some((node, op)) = next {
@@ -196,6 +218,8 @@ impl Run<'_> {
 
     fn begin(&mut self, cluster: &mut Cluster<'_, '_>, task: Task) {
         self.story.begin_task(&task);
+        self.count_traffic(task.client);
+        self.latest_tasks.insert(task.client, task.clone());
         self.tasks.insert(task.client, (task.clone(), cluster.now_ns()));
         if !std::mem::replace(&mut self.is_watching, true) {
             cluster.wake(WATCH, SECOND_NS);
@@ -211,9 +235,38 @@ impl Run<'_> {
             self.story.note(cluster.now_ns(), task.client, || "still runs".into());
             self.fail(task.label(), "its time limit", message.into());
         }
-        self.is_watching = !self.tasks.is_empty();
+        let are_visits_over = self.waiting.is_none() && self.tasks.is_empty() && !cluster.may_begin_visits();
+        if are_visits_over && cluster.now_ns() > self.last_end_ns + BACKGROUND_NS_MAX {
+            self.held.get_or_insert_default();
+        }
+        self.is_watching = self.has_work();
         if self.is_watching {
             cluster.wake(WATCH, SECOND_NS);
+        }
+    }
+
+    fn has_work(&self) -> bool {
+        !self.tasks.is_empty() || self.held.is_none() && !self.gateway.is_idle()
+    }
+
+    fn count_traffic(&mut self, client: usize) {
+        if let Some((traffic, task)) =
+            self.gateway.traffic.remove(&client).zip(self.latest_tasks.get(&client))
+        {
+            self.tallies.entry(task.name.clone()).or_default().traffic += traffic;
+        }
+    }
+
+    /// An invalid request fails the run before the application can swallow the error.
+    fn judge_requests(&mut self, cluster: &Cluster<'_, '_>) {
+        if let Some(InvalidRequest { ticket, client, why }) = self.gateway.first_invalid.take()
+            && let Some(task) = self.latest_tasks.get(&client)
+            && !self.definition.allows_invalid_requests
+            && self.mistake.is_none()
+        {
+            self.story.note(cluster.now_ns(), client, || "FAILS with an invalid request".into());
+            self.invalid = Some((task.name.clone(), ticket));
+            self.fail(task.label(), "an invalid request", one_line(&why));
         }
     }
 
@@ -229,16 +282,18 @@ impl Run<'_> {
                         (cluster, &mut self.story),
                         (ticket, client, node),
                         request,
-                        timeout_ns,
+                        timeout_ns.map(|ns| ns.min(2 * VISIT_NS_MAX)),
                     );
+                    self.judge_requests(cluster);
                 }
                 Action::Abandon(ticket) => _ = self.gateway.abandon(cluster, &mut self.story, ticket),
                 Action::Sleep(ticket, ns) => self.gateway.sleep(cluster, ticket, ns.min(2 * VISIT_NS_MAX)),
                 Action::Note { client, text } => {
                     self.story.note(cluster.now_ns(), client, || format!("notes: {text}"));
                 }
-                Action::Fail { client, mistake: Mistake { place, message } } => {
-                    self.story.note(cluster.now_ns(), client, || "has a task that FAILS".into());
+                Action::Place(place) => self.story.place = Some(place),
+                Action::Fail(Mistake { place, message }) => {
+                    self.story.note_failed_task(cluster.now_ns());
                     self.fail("a task".into(), &place, message);
                 }
                 Action::End { client, ending } => self.end(cluster, client, ending),
@@ -248,6 +303,7 @@ impl Run<'_> {
 
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
         let Some((task, _)) = self.tasks.remove(&client) else { return };
+        self.last_end_ns = cluster.now_ns();
         let (tally, is_done) =
             (self.tallies.entry(task.name.clone()).or_default(), matches!(ending, Ending::Done));
         match ending {

@@ -1,7 +1,9 @@
 //! Defines an application in Rust: its visits, and what each of them gets.
 
+mod crashes;
 mod executor;
 mod panics;
+mod place;
 mod world;
 
 use std::cell::RefCell;
@@ -13,6 +15,8 @@ use std::time::Duration;
 
 use cartwheel_client::simulation::props_as_json;
 use cartwheel_client::{Builder, Client, Error, Props};
+use cartwheel_core::flaw::Flaw;
+use cartwheel_sim::application::Ticket;
 use cartwheel_sim::streams::Draws;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::Instant;
@@ -22,12 +26,13 @@ use self::world::Outbox;
 use crate::campaign::{Failure, Settings, Summary, fuzz};
 use crate::program::{Action, CHECK, Definition, Program, SETUP, Subject};
 
-type Function<S> = Box<dyn Fn(Visit, Rc<S>) -> LocalBoxFuture<'static, Result<(), Error>> + Sync>;
+type Function<S> = Box<dyn Fn(Rc<Visit>, Rc<S>) -> LocalBoxFuture<'static, Result<(), Error>> + Sync>;
 
 /// The visits of an application, and what must hold after them. `S` is what the test remembers during a run.
 ///
 /// Each client of the scenario makes one visit after the other, and draws each at random. An error of the client that a visit returns
-/// ends that visit, and is counted. A panic fails the run, and so do [`Error::Siblings`] and [`Error::Value`].
+/// ends that visit, and is counted. A panic fails the run, also in a spawned task. So do an invalid request, [`Error::Siblings`] and
+/// [`Error::Value`].
 #[must_use = "nothing runs before `fuzz`"]
 pub struct App<S> {
     new_state: Box<dyn Fn() -> S + Sync>,
@@ -37,6 +42,8 @@ pub struct App<S> {
     threads: usize,
     failures: PathBuf,
     shrink: Duration,
+    crashes: f64,
+    flaw: Option<Flaw>,
 }
 
 /// One visit of one client.
@@ -60,6 +67,8 @@ impl<S: 'static> App<S> {
             threads: std::thread::available_parallelism().map_or(1, usize::from),
             failures: "fuzz-failures".into(),
             shrink: Duration::from_mins(1),
+            crashes: 0.0,
+            flaw: None,
         }
     }
 
@@ -82,7 +91,8 @@ impl<S: 'static> App<S> {
         self.with(SETUP, setup)
     }
 
-    /// Runs once after all faults have ended and all copies agree. Stories call it `check`. An error fails the run too.
+    /// Runs once after all faults have ended and all copies agree. Stories call it `check`. An error fails the run too. Several
+    /// checks run one after the other, and so do several setups.
     pub fn finally(
         mut self,
         check: impl AsyncFn(&Visit, &S) -> Result<(), Error> + Send + Sync + 'static,
@@ -114,6 +124,34 @@ impl<S: 'static> App<S> {
     /// Gives the clients the timeouts and retries that the application has in production. TLS and users have no effect.
     pub fn client(self, client: Builder) -> Self {
         Self { client, ..self }
+    }
+
+    /// Lets a visit crash with this `probability` before each of its requests but the first. This finds updates of several keys that
+    /// are left half done. The future of the visit is dropped, and the tasks that it has spawned go on. The setup and the check never
+    /// crash.
+    ///
+    /// # Panics
+    ///
+    /// It panics unless `probability` is from 0 to 1.
+    #[track_caller]
+    pub fn crashes(self, probability: f64) -> Self {
+        assert!(
+            (0.0..=1.0).contains(&probability),
+            "crashes is {probability}; allowed: a probability from 0 to 1"
+        );
+        Self { crashes: probability, ..self }
+    }
+
+    /// Gives the application the errors of its invalid requests, like any others. By default, the first such request fails the run.
+    pub fn allow_invalid_requests(mut self) -> Self {
+        self.definition.allows_invalid_requests = true;
+        self
+    }
+
+    /// Plants a bug in all nodes, to show that the judges find it.
+    #[doc(hidden)]
+    pub fn flaw(self, flaw: Flaw) -> Self {
+        Self { flaw: Some(flaw), ..self }
     }
 
     /// Sets the number of seeds that run at the same time. By default, all cores are used. The number does not affect the result.
@@ -148,7 +186,7 @@ impl<S: 'static> App<S> {
     ///
     /// # Errors
     ///
-    /// It fails if a seed does, if the application is not deterministic, or if a visit never succeeds.
+    /// It fails if a seed does, if the application is not deterministic, if a visit never succeeds, or if no request reaches the cluster.
     pub fn try_fuzz(&self, scenario: impl AsRef<Path>, seeds: Range<u64>) -> Result<Summary, Box<Failure>> {
         // Rust's tests run on threads with their names.
         let test = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
@@ -167,6 +205,7 @@ impl<S: 'static> App<S> {
             shrink_seconds: self.shrink.as_secs_f64(),
             test: test.unwrap_or_else(|| "app".into()),
             command,
+            flaw: self.flaw,
         };
         panics::install_hook();
         // The caller may be within a runtime of tokio, and each run needs its own.
@@ -180,8 +219,13 @@ impl<S: 'static> Subject for App<S> {
         &self.definition
     }
 
-    fn start(&self, seed: u64, nodes: &[Vec<u32>]) -> Box<dyn Program + '_> {
-        Box::new(Executor::new(self, seed, nodes))
+    fn start(&self, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Box<dyn Program + '_> {
+        Box::new(Executor::new(self, seed, nodes, locate))
+    }
+
+    fn advice_on_determinism(&self) -> &'static str {
+        "It may read the wall clock, draw random numbers of its own, follow the order of a hash table, or keep state from one run to \
+         the next. Take times from the visit's `now`, and random numbers from its `random`."
     }
 }
 

@@ -25,7 +25,12 @@ const VALUE_LETTERS_MAX: usize = 100;
 /// Most runs need no story, and then all methods do nothing.
 #[derive(Debug, Default)]
 pub struct Story {
+    /// The application is asked for the place of this request.
+    pub locate: Option<Ticket>,
+    pub place: Option<String>,
     is_told: bool,
+    /// The tickets of the requests, in the order of their lines.
+    tickets: Vec<Ticket>,
     lines: Vec<Line>,
     /// The line of each running request, and whether it is a read.
     open: BTreeMap<Ticket, (usize, bool)>,
@@ -48,6 +53,16 @@ struct Line {
 impl Story {
     pub fn told() -> Self {
         Self { is_told: true, ..Self::default() }
+    }
+
+    pub fn locating(ticket: Ticket) -> Self {
+        Self { locate: Some(ticket), ..Self::default() }
+    }
+
+    pub fn note_failed_task(&mut self, at_ns: u64) {
+        if self.is_told {
+            self.lines.push(Line { at_ns, who: "a task".into(), text: "FAILS".into(), request: None });
+        }
     }
 
     pub fn begin_task(&mut self, task: &Task) {
@@ -118,6 +133,7 @@ impl Story {
         text: &str,
         request: (Option<RequestId>, Option<ClientOp>),
     ) {
+        self.tickets.push(ticket);
         self.open.insert(ticket, (self.lines.len(), matches!(request.1, Some(ClientOp::Get(_)))));
         self.note(at_ns, client, || format!("{text} at n{}", node + 1));
         self.lines.last_mut().expect("the note is there").request = Some(request);
@@ -177,8 +193,9 @@ impl Story {
         accesses::explain(&self.accesses, who, cause);
     }
 
-    /// Describes the first request in which two runs differ.
-    pub fn first_difference(&self, other: &Self) -> Option<String> {
+    /// Describes the first request in which two runs differ, and returns its ticket in `other`.
+    pub fn first_difference(&self, other: &Self) -> Option<(String, Option<Ticket>)> {
+        let tickets = &other.tickets;
         let [one, other] =
             [self, other].map(|story| Vec::from_iter(story.lines.iter().filter(|it| it.request.is_some())));
         let index = (0..one.len().max(other.len())).find(|index| one.get(*index) != other.get(*index))?;
@@ -189,10 +206,11 @@ impl Story {
         } else {
             ""
         };
-        Some(format!(
+        let text = format!(
             "Request {} is the first that differs:\n\n  first run: {first}\n  second run:{second}\n{hidden}",
             index + 1
-        ))
+        );
+        Some((text, tickets.get(index).copied()))
     }
 }
 
@@ -258,7 +276,7 @@ fn bytes_in_words(bytes: &[u8]) -> String {
 }
 
 /// Escapes control characters, so that the values of users can neither break lines nor drive the terminal.
-fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     text.chars()
         .map(|letter| if letter.is_control() { letter.escape_debug().to_string() } else { letter.into() })
         .collect()

@@ -24,10 +24,8 @@ pub fn load(path: &Path) -> Result<ScenarioFile, String> {
 }
 
 pub fn load_for_application(path: &Path) -> Result<ScenarioFile, String> {
-    let scenario = ScenarioFile::parse(&path.display().to_string(), &read(path)?);
-    let mut scenario = scenario.map_err(|error| error.to_string())?;
-    scenario.base = scenario.base.for_application();
-    Ok(scenario)
+    ScenarioFile::parse_for_application(&path.display().to_string(), &read(path)?)
+        .map_err(|error| error.to_string())
 }
 
 /// Reads the scenario file at `path`. If there is no such file, `path` can be the name of a built-in scenario.

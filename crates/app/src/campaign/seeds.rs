@@ -4,6 +4,12 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Runner {
+    Main,
+    Worker,
+}
+
 pub struct Seeds {
     fresh: Range<u64>,
     returned: BTreeSet<u64>,
@@ -15,8 +21,10 @@ impl Seeds {
         Self { fresh, returned: BTreeSet::new(), failing: None }
     }
 
-    pub fn take(&mut self) -> Option<u64> {
-        let seed = self.returned.pop_first().or_else(|| self.fresh.next())?;
+    /// A seed that has made one worker quit could do that to all, so only the main process takes it.
+    pub fn take(&mut self, runner: Runner) -> Option<u64> {
+        let returned = if runner == Runner::Main { self.returned.pop_first() } else { None };
+        let seed = returned.or_else(|| self.fresh.next())?;
         self.failing.is_none_or(|failing| seed < failing).then_some(seed)
     }
 

@@ -1,14 +1,24 @@
 //! Says how a run has failed, and whose fault that is.
 
-use cartwheel_sim::report::{Guarantee, Report};
+use cartwheel_sim::Promise;
+use cartwheel_sim::report::{Exemption, Guarantee, Report};
 use cartwheel_sim::shrink::Symptom;
 
 use crate::run::Outcome;
+
+/// The oracles of these promises know all requests. The others assume those of the built-in workloads.
+pub const PROMISES: [(Promise, &str); 3] = [
+    (Promise::Merged, "A data type shows its changes, without what was removed"),
+    (Promise::ListingTruth, "A listing or a query has the entries that exist"),
+    (Promise::Expires, "A value goes when its time to live is up"),
+];
 
 /// Shrinking keeps the kind of a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     Store(Symptom),
+    /// The store has lost a write as its settings or the faults allow.
+    KnownLimit(Symptom),
     /// The place of the mistake.
     Application(String),
 }
@@ -17,22 +27,42 @@ impl Kind {
     /// A failure of the store comes first, because it can cause one of the application.
     pub fn of(outcome: &Outcome) -> Option<Self> {
         let of_application = || Some(Self::Application(outcome.mistake.as_ref()?.1.place.clone()));
-        symptom(&outcome.report).map(Self::Store).or_else(of_application)
+        match symptom(&outcome.report) {
+            Some(symptom @ Symptom::LostWrite) if may_lose_writes(&outcome.report) => {
+                Some(Self::KnownLimit(symptom))
+            }
+            symptom => symptom.map(Self::Store).or_else(of_application),
+        }
     }
 }
 
-/// The store is judged by its guarantees and its convergence. The other oracles assume the requests of the built-in workloads.
+/// Only a run with a bucket that keeps one value has the promise `NoUndo`.
+fn keeps_one_value(report: &Report) -> bool {
+    report.promises.contains_key(&Promise::NoUndo)
+}
+
+fn may_lose_writes(report: &Report) -> bool {
+    report.judgement.is_green() && (keeps_one_value(report) || !report.judgement.exemptions.is_empty())
+}
+
+/// A loss within a known limit comes last, so that it hides no fault of the store.
 fn symptom(report: &Report) -> Option<Symptom> {
+    let loss = (!may_lose_writes(report)).then_some(Symptom::LostWrite);
     let guarantees = Guarantee::ALL.map(Symptom::Guarantee);
-    let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished];
-    [Symptom::LostWrite].into_iter().chain(guarantees).chain(ends).find(|symptom| symptom.is_in(report))
+    let promises = PROMISES.map(|(promise, _)| Symptom::Broken(promise));
+    let ends = [Symptom::Diverged, Symptom::HintsLeft, Symptom::Unfinished, Symptom::LostWrite];
+    loss.into_iter().chain(guarantees).chain(promises).chain(ends).find(|symptom| symptom.is_in(report))
 }
 
 pub fn cause(outcome: &Outcome) -> String {
     let of_store = symptom(&outcome.report).map(|it| format!("{}.", it.cause(&outcome.report)));
-    let of_application =
-        outcome.mistake.as_ref().map(|(who, it)| format!("{who} fails at {}: {}", it.place, it.message));
-    Vec::from_iter(of_store.into_iter().chain(of_application)).join("\n")
+    let of_request = outcome.invalid.as_ref().map(|(name, _)| {
+        format!("The test has not checked `{name}`, because it sends an invalid request. If it means to, use `allow_invalid_requests`.")
+    });
+    let of_application = outcome.mistake.as_ref().map(|(who, it)| {
+        format!("{who} fails at {}: {}", outcome.story.place.as_ref().unwrap_or(&it.place), it.message)
+    });
+    Vec::from_iter(of_store.into_iter().chain(of_request).chain(of_application)).join("\n")
 }
 
 pub fn whose_fault(outcome: &Outcome) -> String {
@@ -41,9 +71,10 @@ pub fn whose_fault(outcome: &Outcome) -> String {
     let checked = judgement.guarantees.iter().filter(|(_, ruling)| ruling.cases() > 0);
     let checked = Vec::from_iter(checked.map(|(guarantee, _)| guarantee.to_string())).join(", ");
     match symptom(&outcome.report) {
-        Some(Symptom::LostWrite) if judgement.is_green() && !exemptions.is_empty() => format!(
-            "The fault is in the settings or the scenario: the store has lost the write within a known limit ({exemptions}). \
-             Its README lists these limits."
+        Some(Symptom::LostWrite) if may_lose_writes(&outcome.report) => format!(
+            "The fault is in the settings or the scenario: the store has lost the write within a known limit ({}). \
+             Its README lists these limits. If the application can bear the loss, raise `expect.lost_writes_max` in the scenario.",
+            if exemptions.is_empty() { Exemption::OneValueBucket.name() } else { &exemptions }
         ),
         Some(_) => "The fault is in the store. Please report it, with this test and its file.".into(),
         None if checked.is_empty() => {

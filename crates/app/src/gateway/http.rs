@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cartwheel_core::AdminOp;
 use cartwheel_core::membership::PlanError;
 use cartwheel_riak::http::{BucketProps, Call, PropsVerb, Refusal, Response, pong, refused, request_id};
+use cartwheel_riak::limits::{HEADER_BYTES_MAX, HEADERS_MAX};
 use cartwheel_riak::props::Owner;
 use cartwheel_riak::serve::{Node, http as serve};
 use http::{Request, StatusCode};
@@ -11,7 +12,34 @@ use http::{Request, StatusCode};
 use super::node::SimulatedNode;
 
 pub async fn serve(node: &SimulatedNode, request: Request<Bytes>) -> Response {
-    respond(node, request).await.unwrap_or_else(|refusal| refused(&refusal))
+    if request.headers().len() > HEADERS_MAX || head_bytes(&request) > HEADER_BYTES_MAX {
+        return malformed(node, StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE);
+    }
+    let response = respond(node, request).await.unwrap_or_else(|refusal| refused(&refusal));
+    let status = response.status();
+    let outcomes =
+        [StatusCode::NOT_MODIFIED, StatusCode::PRECONDITION_FAILED, StatusCode::SERVICE_UNAVAILABLE];
+    if !status.is_success() && !outcomes.contains(&status) {
+        node.note_refusal(|| match String::from_utf8_lossy(response.body()).trim() {
+            page if page.starts_with('<') => status.to_string(),
+            text => format!("{status}: {text}"),
+        });
+    }
+    response
+}
+
+/// A node's server refuses such a request before the API sees it.
+pub fn malformed(node: &SimulatedNode, status: StatusCode) -> Response {
+    node.note_refusal(|| status.to_string());
+    let mut response = Response::default();
+    *response.status_mut() = status;
+    response
+}
+
+fn head_bytes(request: &Request<Bytes>) -> usize {
+    let fields =
+        request.headers().iter().map(|(name, value)| name.as_str().len() + ": \r\n".len() + value.len());
+    request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + fields.sum::<usize>()
 }
 
 async fn respond(node: &SimulatedNode, request: Request<Bytes>) -> Result<Response, Refusal> {
@@ -51,7 +79,7 @@ async fn props(node: &SimulatedNode, call: &BucketProps, body: &[u8]) -> Result<
         }
         (PropsVerb::Reset, Owner::Type(_)) => return Ok(call.render(None)),
         (PropsVerb::Reset, Owner::Bucket(bucket)) => {
-            node.change(AdminOp::ResetProps { bucket: bucket.clone() }).await
+            node.change(&call.owner, AdminOp::ResetProps { bucket: bucket.clone() }).await
         }
         (PropsVerb::Set, owner) => node.set_props(owner, call.props(body)?).await,
     };

@@ -12,13 +12,13 @@ use cartwheel_core::{AdminOp, ClientError};
 use cartwheel_riak::ContextFormat;
 use cartwheel_riak::TermFilter;
 use cartwheel_riak::http::Defaults;
+use cartwheel_riak::limits::BODY_BYTES_MAX;
 use cartwheel_riak::props::{Owner, OwnerProps};
 use cartwheel_riak::serve::{Node, Reply, Step, Unavailable};
 use cartwheel_sim::application::Ticket;
 use http::StatusCode;
 
-/// This is the default of a real node's `body_bytes_max`.
-const VALUE_BYTES_MAX: usize = 8 << 20;
+use super::validity::{Validity, replacing_bytes};
 
 pub enum Question {
     Execute(Step),
@@ -37,6 +37,7 @@ pub enum Answered {
 
 pub struct SimulatedNode {
     pub number: u32,
+    pub validity: Cell<Validity>,
     defaults: Defaults,
     last_id: Cell<u128>,
     question: Cell<Option<Question>>,
@@ -49,6 +50,7 @@ impl SimulatedNode {
         Self {
             number: node + 1,
             defaults: Defaults { n, context_format: ContextFormat::Packed },
+            validity: Cell::default(),
             last_id,
             question: Cell::new(None),
             answer: Cell::new(None),
@@ -61,6 +63,14 @@ impl SimulatedNode {
 
     pub fn answer(&self, answer: Answered) {
         self.answer.set(Some(answer));
+    }
+
+    /// The API responds with an error. If a step has led to that, its own result counts.
+    pub fn note_refusal(&self, why: impl FnOnce() -> String) {
+        self.validity.set(match self.validity.take() {
+            Validity::Untried => Validity::Invalid(why()),
+            known => known,
+        });
     }
 
     async fn ask(&self, question: Question) -> Answered {
@@ -76,20 +86,31 @@ impl SimulatedNode {
     ) -> Result<Vec<Entry>, ListingError> {
         let entries_max = listing.limit.map_or(usize::MAX, |limit| limit as usize);
         let listing = Listing { limit: listing.limit.filter(|_| filter.is_none()), ..listing };
+        let bucket_type = listing.query.bucket_type().to_vec();
         let Answered::Listed(entries) = self.ask(Question::List(listing)).await else {
             unreachable!("{WRONG}")
         };
+        self.validity.set(if entries == Err(ListingError::NoType) {
+            Validity::NoType(bucket_type)
+        } else {
+            Validity::Valid
+        });
         let is_wanted = |entry: &Entry| filter.as_ref().is_none_or(|filter| filter.admits(entry));
         Ok(entries?.into_iter().filter(is_wanted).take(entries_max).collect())
     }
 
-    pub async fn change(&self, op: AdminOp) -> Result<(), PlanError> {
+    pub async fn change(&self, owner: &Owner, op: AdminOp) -> Result<(), PlanError> {
+        // This notes whether the node lacks the bucket type.
+        _ = self.props(owner).await;
         let Answered::Changed(result) = self.ask(Question::Change(op)).await else { unreachable!("{WRONG}") };
+        if !matches!(result, Err(PlanError::Props(_) | PlanError::Type(_))) {
+            self.validity.set(Validity::Valid);
+        }
         result
     }
 
     pub async fn set_props(&self, owner: &Owner, props: Props) -> Result<(), PlanError> {
-        self.change(owner.op_to_set(props)).await
+        self.change(owner, owner.op_to_set(props)).await
     }
 }
 
@@ -101,7 +122,7 @@ impl Node for SimulatedNode {
     }
 
     fn value_bytes_max(&self) -> usize {
-        VALUE_BYTES_MAX
+        BODY_BYTES_MAX
     }
 
     fn new_request_id(&self) -> RequestId {
@@ -111,14 +132,22 @@ impl Node for SimulatedNode {
 
     async fn execute(&self, step: Step) -> Result<Reply, ClientError> {
         let request = step.request;
+        let key = step.key.clone();
+        let bytes = replacing_bytes(&step.op);
         let Answered::Executed(result) = self.ask(Question::Execute(step)).await else {
             unreachable!("{WRONG}")
         };
+        self.validity
+            .set(result.as_ref().err().map_or(Validity::Valid, |error| Validity::of(error, &key, bytes)));
         result.map(|reply| Reply { answer: reply.answer.shown_to_client(request), ..reply })
     }
 
     async fn props(&self, owner: &Owner) -> Result<Option<OwnerProps>, Unavailable> {
-        match self.ask(Question::Props(owner.clone())).await {
+        let answer = self.ask(Question::Props(owner.clone())).await;
+        if let Answered::Props(None, _) = answer {
+            self.validity.set(Validity::NoType(owner.bucket_type().to_vec()));
+        }
+        match answer {
             Answered::Props(None, false) => Err(Unavailable {
                 status: StatusCode::SERVICE_UNAVAILABLE,
                 message: ClientError::NotAMember.to_string(),

@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use cartwheel_core::AdminOp;
 use cartwheel_core::listing::Listing;
+use cartwheel_riak::limits::{BODY_BYTES_MAX, HEADER_BYTES_MAX};
 use cartwheel_riak::pb::message::{
     RpbBucketProps, RpbGetBucketResp, RpbGetServerInfoResp, RpbIndexBodyResp, RpbIndexResp,
     RpbListBucketsResp, RpbListKeysResp,
@@ -18,13 +19,17 @@ use super::node::SimulatedNode;
 pub async fn serve(node: &SimulatedNode, request: Bytes) -> Bytes {
     let mut out = BytesMut::new();
     if let Err(refusal) = respond(node, request, &mut out).await {
+        if refusal != Refusal::TimedOut {
+            node.note_refusal(|| refusal.to_string());
+        }
         frame::put(&mut out, &refusal.message());
     }
     out.freeze()
 }
 
 async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Result<(), Refusal> {
-    let frame = frame::take(&mut request.into(), usize::MAX)?.ok_or(frame::FrameError::Empty)?;
+    let frame = frame::take(&mut request.into(), HEADER_BYTES_MAX + BODY_BYTES_MAX)?
+        .ok_or(frame::FrameError::Empty)?;
     let bucket = |bucket_type: &Option<Bytes>, name: &Bytes| bucket_of(bucket_type.as_deref(), name);
     match Request::read(frame)? {
         Request::Ping => frame::put_bare(out, code::PING_RESP),
@@ -70,8 +75,9 @@ async fn respond(node: &SimulatedNode, request: Bytes, out: &mut BytesMut) -> Re
         }
         Request::ResetBucket(it) => {
             let bucket = bucket(&it.bucket_type, &it.bucket);
-            let result = node.change(AdminOp::ResetProps { bucket: bucket.clone() }).await;
-            result.map_err(|error| props::to_refusal(&Owner::Bucket(bucket), &error))?;
+            let owner = Owner::Bucket(bucket.clone());
+            let result = node.change(&owner, AdminOp::ResetProps { bucket }).await;
+            result.map_err(|error| props::to_refusal(&owner, &error))?;
             frame::put_bare(out, code::RESET_BUCKET_RESP);
         }
         _ => return Err(Refusal::Unsupported("this message in a simulation")),

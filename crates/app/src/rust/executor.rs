@@ -18,12 +18,13 @@ use tokio::task::coop::unconstrained;
 use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 
+use super::crashes::with_crashes;
 use super::world::{Outbox, SimulatedWorld, address};
 use super::{App, Visit, panics};
-use crate::program::{Action, Ending, Event, Mistake, Program, Task};
+use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Task};
 
-/// Tokio does not tell when its next timer is due. So while a visit runs, its clock advances in the steps that its timers have. While
-/// nothing happens, the steps grow, and make a timer late by at most a hundredth.
+/// Tokio does not tell when its next timer is due. So while a visit or a task runs, its clock advances in the steps that its timers
+/// have. While nothing happens, the steps grow, and make a timer late by at most a hundredth.
 const TICK_NS: u64 = 1_000_000;
 /// The ticket of a tick has this bit, and its time.
 const TICK: Ticket = 1 << 60;
@@ -51,10 +52,15 @@ pub struct Executor<'a, S> {
 }
 
 impl<'a, S: 'static> Executor<'a, S> {
-    pub fn new(app: &'a App<S>, seed: u64, nodes: &[Vec<u32>]) -> Self {
-        let runtime = runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-        let (runtime, outbox) =
-            (runtime.expect("a runtime without I/O needs nothing of the system"), Outbox::default());
+    pub fn new(app: &'a App<S>, seed: u64, nodes: &[Vec<u32>], locate: Option<Ticket>) -> Self {
+        let outbox = Outbox::new(locate);
+        let of_blocking_tasks = outbox.clone();
+        let runtime = runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .on_thread_start(move || panics::report_to(Some(of_blocking_tasks.clone())))
+            .build()
+            .expect("a runtime without I/O needs nothing of the system");
         set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), seed))));
         let entered = runtime.enter();
         let client = |(client, nodes): (usize, &Vec<u32>)| {
@@ -79,29 +85,42 @@ impl<'a, S: 'static> Executor<'a, S> {
     }
 
     fn begin(&mut self, Task { client, name, id, seed }: Task) {
-        let (_, function) =
-            self.app.functions.iter().rfind(|(of, _)| *of == name).expect("the names were checked");
         let (random, outbox) = (Draws::from(u64::from(seed)).into(), self.outbox.clone());
-        let visit = Visit {
+        let visit = Rc::new(Visit {
             client: self.clients[client].clone(),
             number: client,
             id,
             random,
             run_began: self.began,
             outbox,
+        });
+        let functions = self.app.functions.iter().filter(|(of, _)| *of == name);
+        let parts = Vec::from_iter(
+            functions.map(|(_, function)| function(Rc::clone(&visit), Rc::clone(&self.state))),
+        );
+        let allows_invalid_requests = self.app.definition.allows_invalid_requests;
+        let running = async move {
+            for part in parts {
+                let Err(error) = part.await else { continue };
+                let place = match error {
+                    // No fault excuses these. The application has misread what the store has returned.
+                    Error::Siblings { .. } | Error::Value(_) => "a value",
+                    // The client has found these by itself, so the gateway knows nothing of them.
+                    Error::Setup(_) | Error::WrongType(_) if !allows_invalid_requests => {
+                        "a call of the client"
+                    }
+                    _ => return Ending::Error(error.to_string()),
+                };
+                return Ending::Failed(Mistake { place: place.into(), message: error.to_string() });
+            }
+            Ending::Done
         };
-        let running = AssertUnwindSafe(function(visit, Rc::clone(&self.state))).catch_unwind();
-        self.visits.push(Box::pin(running.map(move |result| {
-            let ending = match result {
-                Ok(Ok(())) => Ending::Done,
-                // No fault excuses these. The application has misread what the store has returned.
-                Ok(Err(error @ (Error::Siblings { .. } | Error::Value(_)))) => {
-                    Ending::Failed(Mistake { place: "a value".into(), message: error.to_string() })
-                }
-                Ok(Err(error)) => Ending::Error(error.to_string()),
-                Err(_) => Ending::Failed(panics::take_last()),
-            };
-            Action::End { client, ending }
+        let crashes = if [SETUP, CHECK].contains(&&*name) { 0.0 } else { self.app.crashes };
+        let running =
+            AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
+        self.visits.push(Box::pin(running.map(move |ending| Action::End {
+            client,
+            ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())),
         })));
     }
 }
@@ -133,13 +152,16 @@ impl<S: 'static> Program for Executor<'_, S> {
                 yield_now().await;
             }
         };
-        panics::quietly(|| self.runtime.block_on(unconstrained(work)));
+        panics::report_to(Some(outbox.clone()));
+        self.runtime.block_on(unconstrained(work));
+        panics::report_to(None);
         let mut actions = self.outbox.take();
         if !actions.is_empty() {
             self.last_action_ns = now_ns;
         }
         let due_ns = (now_ns + 1 + (now_ns - self.last_action_ns) / 100).next_multiple_of(TICK_NS);
-        if !self.visits.is_empty() && (self.next_tick_ns <= now_ns || due_ns < self.next_tick_ns) {
+        let is_waiting = !self.visits.is_empty() || self.runtime.metrics().num_alive_tasks() > 0;
+        if is_waiting && (self.next_tick_ns <= now_ns || due_ns < self.next_tick_ns) {
             self.next_tick_ns = due_ns;
             actions.push(tick(now_ns, due_ns));
         }

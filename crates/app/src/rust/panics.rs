@@ -1,13 +1,15 @@
-//! Keeps the panics of visits for the story. Otherwise, shrinking would print hundreds of them.
+//! Keeps the panics of visits and their tasks for the story. Otherwise, shrinking would print hundreds of them.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::panic;
 use std::sync::Once;
 
-use crate::program::Mistake;
+use super::world::Outbox;
+use crate::program::{Action, Mistake};
 
 thread_local! {
-    static IS_QUIET: Cell<bool> = const { Cell::new(false) };
+    /// A thread has this while it runs the code of an application.
+    static OUTBOX: RefCell<Option<Outbox>> = const { RefCell::new(None) };
     static LAST: Cell<Option<Mistake>> = const { Cell::new(None) };
 }
 
@@ -17,23 +19,26 @@ pub fn install_hook() {
     INSTALLED.call_once(|| {
         let earlier = panic::take_hook();
         panic::set_hook(Box::new(move |panic| {
-            if !IS_QUIET.get() {
+            let Ok(Some(outbox)) = OUTBOX.try_with(|outbox| outbox.borrow().clone()) else {
                 return earlier(panic);
-            }
+            };
             let place = panic.location().map(|it| format!("{}:{}", it.file(), it.line())).unwrap_or_default();
             let mut message = panic.payload_as_str().unwrap_or("a panic").to_owned();
             if message.contains("IO is disabled") {
                 message = "a visit can await only its client, timers and tasks, but no socket or process of its own".into();
             }
-            LAST.set(Some(Mistake { place, message }));
+            // Tokio catches the panic of a task, and nobody needs to ask for it.
+            match tokio::task::try_id() {
+                Some(_) => outbox.push(Action::Fail(Mistake { place, message })),
+                None => LAST.set(Some(Mistake { place, message })),
+            }
         }));
     });
 }
 
-pub fn quietly(work: impl FnOnce()) {
-    IS_QUIET.set(true);
-    work();
-    IS_QUIET.set(false);
+/// With `None`, this thread prints its panics again.
+pub fn report_to(outbox: Option<Outbox>) {
+    OUTBOX.set(outbox);
 }
 
 pub fn take_last() -> Mistake {

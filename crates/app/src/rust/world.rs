@@ -15,10 +15,11 @@ use futures_util::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::oneshot;
 
+use super::place;
 use crate::program::{Action, Reply, Request};
 
 /// Collects the actions of a step, and passes replies to those who wait for them.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Outbox(Arc<Mutex<State>>);
 
 #[derive(Default)]
@@ -26,6 +27,7 @@ struct State {
     actions: Vec<Action>,
     waiting: BTreeMap<Ticket, oneshot::Sender<Reply>>,
     last_ticket: Ticket,
+    locate: Option<Ticket>,
 }
 
 /// If this is dropped before the reply, the request is abandoned.
@@ -36,12 +38,26 @@ struct Pending {
 }
 
 impl Outbox {
+    pub fn new(locate: Option<Ticket>) -> Self {
+        Self(Arc::new(Mutex::new(State { locate, ..State::default() })))
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().expect("no thread panics with the lock")
     }
 
     pub fn push(&self, action: Action) {
         self.state().actions.push(action);
+    }
+
+    pub fn len(&self) -> usize {
+        self.state().actions.len()
+    }
+
+    /// Looks for an action from the index `first` on, and removes it with all later ones. It returns whether there was one.
+    pub fn cut(&self, first: usize, is_cut: impl FnMut(&Action) -> bool) -> bool {
+        let actions = &mut self.state().actions;
+        actions[first..].iter().position(is_cut).inspect(|kept| actions.truncate(first + kept)).is_some()
     }
 
     pub fn take(&self) -> Vec<Action> {
@@ -57,6 +73,9 @@ impl Outbox {
         let (mut state, (sender, reply)) = (self.state(), oneshot::channel());
         state.last_ticket += 1;
         let ticket = state.last_ticket;
+        if state.locate == Some(ticket) {
+            state.actions.extend(place::of_caller().map(Action::Place));
+        }
         state.waiting.insert(ticket, sender);
         state.actions.push(Action::Send { ticket, client, node, request, timeout_ns: None });
         Pending { outbox: self.clone(), ticket, reply }

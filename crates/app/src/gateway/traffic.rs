@@ -1,0 +1,30 @@
+//! Counts the requests that the cluster has answered. Without any, a test has tested nothing.
+
+use std::ops::AddAssign;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Traffic {
+    pub requests: u64,
+    pub answers: u64,
+    pub writes: u64,
+    pub answered_writes: u64,
+}
+
+impl Traffic {
+    pub fn request(is_write: bool) -> Self {
+        Self { requests: 1, writes: is_write.into(), ..Self::default() }
+    }
+
+    pub fn answer(is_write: bool) -> Self {
+        Self { answers: 1, answered_writes: is_write.into(), ..Self::default() }
+    }
+}
+
+impl AddAssign for Traffic {
+    fn add_assign(&mut self, other: Self) {
+        self.requests += other.requests;
+        self.answers += other.answers;
+        self.writes += other.writes;
+        self.answered_writes += other.answered_writes;
+    }
+}

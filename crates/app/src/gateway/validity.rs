@@ -1,0 +1,97 @@
+//! Tells the requests that are mistakes of the application from those that a fault or another client has made fail.
+
+use std::collections::BTreeMap;
+
+use cartwheel_core::datatype::Refusal;
+use cartwheel_core::version::{Actor, Context, Value};
+use cartwheel_core::{Answer, ClientError, ClientOp, Key};
+
+#[derive(Debug, Default)]
+pub enum Validity {
+    /// The request has not got as far as the cluster. If the API refuses it now, it is invalid.
+    #[default]
+    Untried,
+    Valid,
+    /// The node lacks this bucket type, which may still be on its way there.
+    NoType(Vec<u8>),
+    Invalid(String),
+}
+
+impl Validity {
+    /// `replacing_bytes` comes from the function of that name.
+    pub fn of(error: &ClientError, key: &Key, replacing_bytes: Option<u64>) -> Self {
+        match error {
+            ClientError::NoType => Self::NoType(key.bucket_type().to_vec()),
+            // A few large values of concurrent clients reach this limit, even if each client has read first.
+            ClientError::SiblingsTooLarge { bytes, limit, .. }
+                if replacing_bytes.is_some_and(|own| bytes + own > *limit) =>
+            {
+                Self::Valid
+            }
+            ClientError::Invalid(_)
+            | ClientError::SiblingsTooLarge { .. }
+            | ClientError::Refused(Refusal::TooDeep { .. } | Refusal::TooLarge { .. }) => {
+                Self::Invalid(error.to_string())
+            }
+            ClientError::Refused(
+                Refusal::NoElement(_) | Refusal::NoField(_) | Refusal::TooManyDeferred { .. },
+            )
+            | ClientError::Unfit(_)
+            | ClientError::Overloaded { .. }
+            | ClientError::Timeout { .. }
+            | ClientError::QuorumUnmet { .. }
+            | ClientError::NotAMember
+            | ClientError::StorageFailed => Self::Valid,
+        }
+    }
+
+    /// Returns the reason if the request is invalid.
+    pub fn complaint(self, type_exists: impl Fn(&[u8]) -> bool) -> Option<String> {
+        match self {
+            Self::Invalid(why) => Some(format!("nodes refuse the request: {why}")),
+            Self::NoType(name) if !type_exists(&name) => Some(format!(
+                "no such bucket type: {}; correct the name, or add it to the bucket types of the test",
+                name.escape_ascii()
+            )),
+            Self::Untried | Self::Valid | Self::NoType(_) => None,
+        }
+    }
+}
+
+/// Returns the size of the value if `op` is a put with a context.
+pub fn replacing_bytes(op: &ClientOp) -> Option<u64> {
+    match op {
+        ClientOp::Put { context, value: Value::Data(data), .. } if *context != Context::EMPTY => {
+            Some(data.len() as u64)
+        }
+        _ => None,
+    }
+}
+
+/// Each actor writes only one key. Nodes cannot know that key, so they accept the context of any other.
+#[derive(Default)]
+pub struct KeysOfActors(BTreeMap<Actor, Key>);
+
+impl KeysOfActors {
+    pub fn learn(&mut self, key: &Key, answer: &Answer) {
+        for version in answer.siblings.versions() {
+            self.0.entry(version.dot.actor).or_insert_with(|| key.clone());
+        }
+    }
+
+    pub fn complaint(&self, key: &Key, op: &ClientOp) -> Option<String> {
+        let (ClientOp::Put { context, .. } | ClientOp::Update { context: Some(context), .. }) = op else {
+            return None;
+        };
+        let other = context
+            .0
+            .entries()
+            .iter()
+            .filter_map(|dot| self.0.get(&dot.actor))
+            .find(|other| *other != key)?;
+        Some(format!(
+            "it writes {key} with the context of {other}, which can replace values that it has not read; send the context of a read of \
+             the same key, or none"
+        ))
+    }
+}
