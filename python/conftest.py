@@ -84,9 +84,9 @@ def client(cluster):
 def expect_story(tmp_path):
     """The test of a mistake passes if the simulator finds it. `pytest -s` prints the story."""
 
-    def expect(app, words):
+    def expect(app, words, scenario="shopping-cart"):
         with pytest.raises(cartwheel.Failure, match=words) as caught:
-            cartwheel.fuzz(app, "shopping-cart", seeds=100, failures=tmp_path)
+            cartwheel.fuzz(app, scenario, seeds=100, failures=tmp_path)
         print(caught.value)
         assert "The fault is in the application" in str(caught.value)
         assert 1 <= caught.value.visits <= 6

@@ -1,6 +1,7 @@
 """A reader that takes the newest sibling loses wishes. The module under test knows nothing of the simulator."""
 
 import asyncio
+from pathlib import Path
 
 from fastapi.testclient import TestClient
 from fastapi_wishes import app
@@ -8,7 +9,8 @@ from httpx import ASGITransport, AsyncClient
 
 import cartwheel
 
-USERS = ["alice", "bob", "carol", "dave", "erin", "frank"]
+SCENARIO = Path(__file__).with_name("partitions.toml")
+USERS = ["alice", "bob"]
 
 
 class Site(cartwheel.App):
@@ -24,7 +26,7 @@ class Site(cartwheel.App):
         assert response.status_code in (201, 503)
         if response.status_code == 201:
             self.confirmed.add(response.json()["title"])
-        await asyncio.sleep(2)
+        await asyncio.sleep(0.2)
 
     async def check(self, v):
         responses = await asyncio.gather(*(self.http.get(f"/users/{user}/wishes") for user in USERS))
@@ -37,11 +39,11 @@ class MendedSite(Site):
 
 
 def test_the_newest_sibling_loses_wishes(expect_story, expect_replay):
-    expect_replay(Site, expect_story(Site, "wishes are lost"))
+    expect_replay(Site, expect_story(Site, "wishes are lost", SCENARIO))
 
 
 def test_a_merge_of_all_siblings_keeps_them():
-    cartwheel.fuzz(MendedSite, "shopping-cart", seeds=1)
+    cartwheel.fuzz(MendedSite, SCENARIO, seeds=3)
 
 
 def test_the_same_module_runs_on_real_nodes(deployed):

@@ -1,10 +1,13 @@
 """A retry that draws a new id places an order twice. The module under test knows nothing of the simulator."""
 
+from pathlib import Path
+
 from flask_orders import app
 
 import cartwheel
 
-USERS = ["alice", "bob", "carol", "dave", "erin", "frank"]
+SCENARIO = Path(__file__).with_name("partitions.toml")
+USERS = ["alice", "bob"]
 
 
 class Shop(cartwheel.App):
@@ -20,7 +23,7 @@ class Shop(cartwheel.App):
         assert response.status_code in (201, 503)
         if response.status_code == 201:
             self.confirmed.add(v.id)
-        v.sleep(1)
+        v.sleep(0.2)
 
     def check(self, v):
         items = [order["item"] for user in USERS for order in self.http.get(f"/users/{user}/orders").json]
@@ -33,11 +36,11 @@ class MendedShop(Shop):
 
 
 def test_a_retry_with_a_new_id_orders_twice(expect_story, expect_replay):
-    expect_replay(Shop, expect_story(Shop, "placed twice"))
+    expect_replay(Shop, expect_story(Shop, "placed twice", SCENARIO))
 
 
 def test_a_retry_with_the_same_id_orders_once():
-    cartwheel.fuzz(MendedShop, "shopping-cart", seeds=1)
+    cartwheel.fuzz(MendedShop, SCENARIO, seeds=3)
 
 
 def test_the_same_module_runs_on_real_nodes(deployed):

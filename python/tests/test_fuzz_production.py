@@ -216,7 +216,12 @@ def test_sync_handlers_and_background_tasks_of_fastapi_work_with_both_test_clien
             (await http.post("/")).raise_for_status()
 
     fuzz(go, crashes=0.3)
-    fuzz(lambda v: TestClient(app).post("/").raise_for_status(), crashes=0.3)
+    shared = []
+    fuzz(
+        lambda v: shared[-1].post("/").raise_for_status(),
+        setup=lambda v: shared.append(TestClient(app).__enter__()),
+        crashes=0.3,
+    )
 
 
 async def raises_later():
@@ -245,9 +250,12 @@ async def schedules_callback(v):
 )
 def test_an_exception_that_nobody_sees_fails_the_run(fuzz, start):
     with fails("unseen"):
-        fuzz(start)
+        fuzz(lambda v: (write(v), sleep(0.3)), check=start)
+
+
+def test_a_task_can_fail_the_run_after_its_visit_has_ended(fuzz):
     with fails("unseen"):
-        fuzz(write, check=start)
+        fuzz(starts_task)
 
 
 def test_an_exception_that_the_application_handles_does_not(fuzz):
@@ -348,6 +356,24 @@ def test_a_thread_from_outside_cannot_take_a_visit_to_real_nodes(fuzz, address):
     threading.Thread(target=work, daemon=True).start()
     with fails("a thread that the run has not started"):
         fuzz(lambda v: (jobs.put("k"), os.read(answered, 1)))
+
+
+def test_a_visit_can_wait_for_a_thread_from_outside(fuzz, monkeypatch):
+    monkeypatch.setattr("cartwheel._simulation.threads._OUTSIDER_SECONDS_MAX", 60)
+    jobs = queue.Queue()
+
+    def work():
+        for event in iter(jobs.get, None):
+            sleep(0.001), event.set()
+
+    def go(v):
+        jobs.put(done := threading.Event())
+        assert done.wait(1e-6)
+        write(v)
+
+    (thread := threading.Thread(target=work, daemon=True)).start()
+    fuzz(go)
+    jobs.put(None), thread.join()
 
 
 def test_the_result_does_not_depend_on_the_number_of_workers(fuzz):

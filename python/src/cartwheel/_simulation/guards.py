@@ -49,14 +49,15 @@ def _resolve(
 
 
 def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) -> Any:
-    _fed_by[jobs] = run.escapes
+    _fed_by[jobs] = run.session.escapes
+    run.visit.has_queued = not run.visit.children
     return real(jobs, *arguments, **options)
 
 
 def _taking(real: Real) -> Real:
     def take(jobs: object, *arguments: Any, **options: Any) -> Any:
         job = real(jobs, *arguments, **options)
-        if HERE.run is None and jobs in _fed_by:
+        if HERE.run is None and jobs in _fed_by and threading.current_thread() is not threading.main_thread():
             _fed_by[threading.current_thread()] = _fed_by[jobs]
         return job
 

@@ -1,5 +1,6 @@
 """Runs an application with one seed: begins its visits, and tells the simulator how each of them ends."""
 
+import asyncio
 import inspect
 import itertools
 import sys
@@ -39,7 +40,7 @@ FailedChild = Callable[[], BaseException | None]
 
 class Run:
     def __init__(self, session: "Session", start: Line) -> None:
-        app, self.escapes = session.app, session.escapes
+        app, self.session = session.app, session
         self.seed: int = start["seed"]
         self.epoch_ns: int = start["epoch_ns"]
         self.located_ticket: int | None = start.get("locate")
@@ -50,13 +51,13 @@ class Run:
         self.seeded_generators: set[int] = set()
         self.pools: dict[object, Any] = {}
         self.failed_children: list[tuple[VisitState, FailedChild]] = []
-        self._exceptions = session.exceptions
         self._class, self._crashes, self._unwinder = app, session.crashes, Unwinder()
         self._app: App | None = None
-        self._visits: dict[int, VisitState] = {}
+        self.visits: dict[int, VisitState] = {}
         self._seeds: Counter[object] = Counter()
         self._idle: dict[int, tuple[SimulatedThread, list[tuple[VisitState, Visit]]]] = {}
-        self._is_watching = False
+        self._async_methods: set[str] = set()
+        self._is_watching = self._has_crashed = False
         token = object()
         self._clusters = [Simulated(token, len(it), World(self, it), AsyncWorld(self, it)) for it in start["nodes"]]
         self._clients = [Client(_names(it), **app.client_options, _world=it.world) for it in self._clusters]
@@ -71,6 +72,7 @@ class Run:
         def create() -> None:
             self.creation.enter()
             self._app = self._class()
+            self._async_methods = {name for name, _ in inspect.getmembers(self._class, inspect.iscoroutinefunction)}
 
         self.scheduler.start(threading.Thread(name="application"), create)
         self.scheduler.pass_turn()
@@ -90,13 +92,13 @@ class Run:
         # Two visits can have the same seed, but must not draw the same UUID.
         seed = line["seed"] if line["id"] else f"{name} {self.seed}"
         self._seeds[seed] += 1
-        visit = self._visits[client] = VisitState(
+        visit = self.visits[client] = VisitState(
             name, line["id"], client, self._clusters[client], f"{seed} {self._seeds[seed]}", line["now_ns"]
         )
         job = visit, Visit(self, self._clients[client], line["id"], line["seed"])
         if not self._is_watching:
             self._watch()
-        if self._app is not None and inspect.iscoroutinefunction(getattr(self._app, name)):
+        if name in self._async_methods:
             self._call(*job)
         elif client in self._idle:
             thread, jobs = self._idle.pop(client)
@@ -166,6 +168,9 @@ class Run:
         exception = worst_of(exception)
         # The simulator judges what nodes refuse, but does not see what the client itself refuses.
         is_invalid = type(exception) is Refused and visit.last_status < 400 and not self._class.allow_invalid_requests
+        # A crash takes with it the visits that wait for one of its tasks.
+        if self._has_crashed and isinstance(exception, asyncio.CancelledError):
+            exception = Stopped().with_traceback(exception.__traceback__)
         if is_invalid or is_mistake(exception):
             self._end(visit, {"failed": self._mistake(exception)})
         elif not isinstance(exception, Stopped):
@@ -179,7 +184,7 @@ class Run:
     def _end(self, visit: VisitState, ending: Any) -> None:
         if not visit.ending:
             visit.ending = ending
-            del self._visits[visit.client]
+            del self.visits[visit.client]
             if ending == "done":
                 self.report_failed_children(visit)
             self.scheduler.steps.append({"end": [visit.client, ending]})
@@ -202,17 +207,17 @@ class Run:
 
     def _mistake(self, exception: BaseException) -> dict[str, str]:
         mistake = places.mistake(exception)
-        self._exceptions[mistake["place"]] = exception
+        self.session.exceptions[mistake["place"]] = exception
         return mistake
 
     def _watch(self) -> None:
-        oldest = next(iter(self._visits.values()), None)
+        oldest = next(iter(self.visits.values()), None)
         self._is_watching = oldest is not None
         if oldest and (left_ns := oldest.began_ns + _VISIT_NS_MAX - self.scheduler.now_ns) > 0:
             self.scheduler.after(left_ns, self._watch)
         elif oldest:
             place = places.place(oldest.frames())
-            self._exceptions[place] = None
+            self.session.exceptions[place] = None
             self._end(oldest, {"failed": {"place": place, "message": _ENDLESS}})
 
     def live_visit(self) -> VisitState:
@@ -220,7 +225,7 @@ class Run:
         if HERE.run is not self:
             if HERE.run:
                 HERE.run.refuse(_EARLIER_RUN)
-            self.escapes.append(self.place())
+            self.session.escapes.append(self.place())
             raise RuntimeError("only the visits of its own run can use a simulated client, and no other thread")
         visit = VISIT.get(self.creation)
         if self.scheduler.has_ended or visit.ending == "crashed":
@@ -232,6 +237,7 @@ class Run:
         may_crash = self._crashes and visit.id and visit.requests and not visit.ending
         if may_crash and visit.stream("crashes").random() < self._crashes:
             self._end(visit, "crashed")
+            self._has_crashed = True
             if visit.task:
                 visit.task.cancel()
             self.stop()

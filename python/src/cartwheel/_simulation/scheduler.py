@@ -6,6 +6,8 @@ none, it sends the steps of all, and reads the next line. Only then does simulat
 
 import asyncio
 import math
+import os
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -20,12 +22,12 @@ if TYPE_CHECKING:
 Line = dict[str, Any]
 
 END: Line = {"kind": "end"}
-_NS_MAX = 2**62
+_SECONDS_MAX = 2**32
 real_get, real_put = SimpleQueue.get, SimpleQueue.put
 
 
-class Stopped(BaseException):
-    """Unwinds a visit that has crashed, or whose run is over."""
+class Stopped(asyncio.CancelledError):
+    """Unwinds a visit that has crashed, or whose run is over. A task group that serves other visits survives it."""
 
 
 class SimulatedThread:
@@ -55,7 +57,14 @@ def outside() -> Iterator[None]:
 
 
 def ns(seconds: float) -> int:
-    return math.ceil(min(max(seconds, 0) * 1e9, _NS_MAX))
+    return 0 if seconds < 0 else math.ceil(seconds * 1e9) if seconds < _SECONDS_MAX else _SECONDS_MAX * 10**9
+
+
+def _wake_without_preempting() -> None:
+    """A thread that preempts the one that wakes it finds the GIL taken, and that costs two more context switches."""
+    if sys.platform == "linux":
+        with suppress(OSError):
+            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
 class Scheduler:
@@ -81,6 +90,7 @@ class Scheduler:
 
         def run() -> None:
             del real.run
+            _wake_without_preempting()
             try:
                 real_get(thread.gate)
                 HERE.run, HERE.thread = self._run, thread

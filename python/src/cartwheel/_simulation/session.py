@@ -48,6 +48,8 @@ class Session:
     blocked_seconds: float
     output: IO[bytes]
     input: IO[bytes]
+    expects_outsiders: bool = field(default_factory=lambda: threading.active_count() > 1)
+    """A thread from outside may answer the jobs that visits put into queues. It holds until one waits in vain."""
     escapes: list[str] = field(default_factory=list)
     """At these places, a thread from outside has tried to use a client for a visit."""
     exceptions: dict[str, BaseException | None] = field(default_factory=dict)

@@ -37,11 +37,12 @@ def _acquire_with(real: Real) -> Real:
         if run is None or not blocking:
             return real(lock, blocking, timeout)
         while not real(lock, False):
-            # A real thread may hold the lock, such as that of a log. No simulated time must pass for it.
-            if lock in _used_outside:
+            # A real thread may hold the lock of a log, or work on a job of the visit. That takes no simulated time.
+            if lock in _used_outside or (run.session.expects_outsiders and run.visit.has_queued):
                 if real(lock, True, _OUTSIDER_SECONDS_MAX):
                     break
                 _used_outside.discard(lock)
+                run.session.expects_outsiders = False
             if not run.scheduler.wait_until(lambda: _is_free(lock), None if timeout < 0 else timeout):
                 return False
         return True

@@ -32,6 +32,7 @@ class VisitState:
     task: asyncio.Task[None] | None = None
     dropped_coroutine: dict[str, str] | None = None
     has_cancelled_task: bool = False
+    has_queued: bool = False
     streams: dict[str, random.Random] = field(default_factory=dict)
 
     @property

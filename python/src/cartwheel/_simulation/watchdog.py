@@ -48,7 +48,10 @@ class Watchdog:
         else:
             return
         if not any(frame.f_globals.get("__name__", "").startswith(_DEBUGGERS) for frame, _ in frames):
-            raise self._run.refusal(places.place(frames), f"{why}. If it needs this time, raise `blocked_seconds`")
+            waiting = [frame for visit in list(self._run.visits.values()) for frame in visit.frames()]
+            raise self._run.refusal(
+                places.place([*waiting, *frames]), f"{why}. If it needs this time, raise `blocked_seconds`"
+            )
         self._lines = -1
 
 
