@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from .session import Session
 
 _VISIT_NS_MAX = ns(600)
+_WATCH_NS_MIN = ns(0.1)
 _CHECK_CHILDREN_SECONDS_MAX = 60
 
 _EARLIER_RUN = "it uses the `v` or `v.client` of an earlier run. Keep them in `self`, which each run gets anew"
@@ -213,8 +214,9 @@ class Run:
     def _watch(self) -> None:
         oldest = next(iter(self.visits.values()), None)
         self._is_watching = oldest is not None
-        if oldest and (left_ns := oldest.began_ns + _VISIT_NS_MAX - self.scheduler.now_ns) > 0:
-            self.scheduler.after(left_ns, self._watch)
+        if oldest and (age_ns := self.scheduler.now_ns - oldest.began_ns) < _VISIT_NS_MAX:
+            # The timer is short while visits are, because the run waits for it.
+            self.scheduler.after(min(max(age_ns, _WATCH_NS_MIN), _VISIT_NS_MAX - age_ns), self._watch)
         elif oldest:
             place = places.place(oldest.frames())
             self.session.exceptions[place] = None
