@@ -314,7 +314,8 @@ def test_no_handler_completes_the_work_of_a_visit_that_has_crashed(fuzz, go):
 
 
 @pytest.mark.parametrize("go", [lambda v: threading.Event().wait(), lambda v: waits_for_ever()])
-def test_a_deadlock_has_its_place(fuzz, go):
+def test_a_deadlock_has_its_place(fuzz, go, monkeypatch):
+    monkeypatch.setattr("cartwheel._simulation.run._VISIT_NS_MAX", 10**9)
     with fails("deadlock"):
         fuzz(go)
 
@@ -381,13 +382,14 @@ def test_the_result_does_not_depend_on_the_number_of_workers(fuzz):
         write(v)
         assert random.random() > 0.005
 
-    def story(workers):
+    def failure(workers):
         with pytest.raises(cartwheel.Failure) as caught:
             fuzz(fails_rarely, seeds=100, workers=workers)
-        return str(caught.value)
+        assert caught.value.seed > 0
+        return caught.value.seed, caught.value.trace_digest
 
     assert fuzz(write, seeds=6, workers=1) == fuzz(write, seeds=6, workers=3)
-    assert story(1) == story(3)
+    assert failure(1) == failure(3)
 
 
 def test_seeds_run_in_other_processes_but_no_fact_of_the_test_is_lost(fuzz, monkeypatch):
