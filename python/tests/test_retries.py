@@ -20,6 +20,7 @@ class Script(RealWorld):
     def send(self, node: int, request: Request, timeout: float) -> Response:
         if request != PING:
             self.sent.append((node, request))
+            self.last_timeout = timeout
             if self.failures:
                 raise self.failures.pop(0)
         elif not self.pongs.get(timeout=60):
@@ -81,3 +82,9 @@ def test_reads_before_writes_limit_what_fallbacks_may_fill() -> None:
     world.client.update_json("b", "k", len)
     queries = [request.path.partition("?")[2] for _, request in world.sent if request.method == "GET"]
     assert queries == ["fill=never"] * 2 + ["fill=with_siblings"] * 2
+
+
+def test_the_last_node_that_can_be_reached_gets_the_whole_timeout() -> None:
+    world = Script(cartwheel.Unreachable)
+    world.client.get("b", "k", timeout=60)
+    assert world.last_timeout == 60

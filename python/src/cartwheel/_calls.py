@@ -93,7 +93,7 @@ class Call:
                 return result
             has_responded = response is not None and not isinstance(error, errors.UnexpectedResponse)
             self._record(nodes[index], has_responded)
-            silences += not has_responded and isinstance(error, errors.TimedOut)
+            silences += not has_responded and isinstance(error, errors.TimedOut | errors.Unreachable)
             is_in_doubt = kind != "read" and _may_be_done(error)
             in_doubt += is_in_doubt
             is_pinned = is_in_doubt and (has_responded or isinstance(error, errors.Broken))
