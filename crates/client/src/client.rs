@@ -15,7 +15,7 @@ use crate::builder::{Builder, Limits};
 use crate::call::Call;
 use crate::deadline::Deadline;
 use crate::error::Error;
-use crate::node::Node;
+use crate::node::{Lease, Node};
 use crate::request_id::RequestId;
 
 /// A pool of connections to the nodes of one cluster. Cloning it is cheap, because all clones share the connections.
@@ -125,13 +125,22 @@ impl Client {
         self.deadline.unwrap_or_else(|| Deadline::after(timeout.unwrap_or(self.inner.limits.timeout)))
     }
 
+    pub(crate) async fn call<T>(
+        &self,
+        call: &Call,
+        read: impl Fn(Frame) -> Result<T, String>,
+    ) -> Result<(T, Lease), Error> {
+        let stand_in = crate::simulation::stand_in(&self.inner);
+        stand_in.as_ref().unwrap_or(&self.inner).call(call, self.deadline(call.timeout), read).await
+    }
+
     /// The response must be a single frame.
     pub(crate) async fn request_with<T>(
         &self,
         call: &Call,
         read: impl Fn(Frame) -> Result<T, String>,
     ) -> Result<T, Error> {
-        let (response, lease) = self.inner.call(call, self.deadline(call.timeout), read).await?;
+        let (response, lease) = self.call(call, read).await?;
         lease.release();
         Ok(response)
     }

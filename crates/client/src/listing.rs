@@ -60,7 +60,7 @@ impl<T: Send + Sync + 'static> Listing<T> {
             let deadline = client.deadline(call.timeout);
             let silence = client.inner.limits.attempt_timeout;
             let (message, lease) = match lease {
-                None => client.inner.call(&call, deadline, decode).await?,
+                None => client.call(&call, decode).await?,
                 Some(lease) => next_message(lease, Patience { silence, ..Patience::until(deadline) }).await?,
             };
             let (items, is_last) = part(message);

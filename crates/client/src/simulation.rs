@@ -4,11 +4,14 @@ use std::cell::RefCell;
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::{Arc, Weak};
 
 use cartwheel_riak::props::from_message;
 use serde_json::{Map, Value};
 
+use crate::client::ClientInner;
 pub use crate::connection::Transport;
+use crate::node::Node;
 use crate::props::Props;
 
 pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Box<dyn Transport>>> + Send>>;
@@ -17,14 +20,21 @@ pub trait World {
     fn connect(&self, address: &str) -> Connecting;
 
     fn random_bits(&self) -> u64;
+
+    /// Returns the nodes that a client with `address` uses instead of its own. `None`: that address is simulated.
+    fn nodes_instead_of(&self, _address: &str) -> Option<&[String]> {
+        None
+    }
 }
 
 thread_local! {
     static WORLD: RefCell<Option<Rc<dyn World>>> = const { RefCell::new(None) };
+    static STAND_INS: RefCell<Vec<(Weak<ClientInner>, Arc<ClientInner>)>> = const { RefCell::new(Vec::new()) };
 }
 
 /// With `None`, clients use the real world again.
 pub fn set_world(world: Option<Rc<dyn World>>) {
+    STAND_INS.take();
     WORLD.set(world);
 }
 
@@ -34,6 +44,27 @@ pub fn props_as_json(props: &Props) -> Map<String, Value> {
 
 pub(crate) fn is_running() -> bool {
     WORLD.with_borrow(Option::is_some)
+}
+
+/// Returns the client that sends the requests of one that the application has created. It has the same settings, but lasts for one
+/// run, so that no run affects another.
+pub(crate) fn stand_in(client: &Arc<ClientInner>) -> Option<Arc<ClientInner>> {
+    let world = WORLD.with_borrow(Clone::clone)?;
+    let addresses = world.nodes_instead_of(&client.nodes[0].address)?;
+    STAND_INS.with_borrow_mut(|all| {
+        all.retain(|(of, _)| of.strong_count() > 0);
+        let mut own = all.iter().filter(|(of, _)| of.as_ptr() == Arc::as_ptr(client));
+        if let Some((_, known)) = own.find(|(_, it)| it.nodes[0].address == addresses[0]) {
+            return Some(Arc::clone(known));
+        }
+        let limits = client.limits.clone();
+        let nodes =
+            addresses.iter().map(|address| Arc::new(Node::new(address.clone(), None, &limits))).collect();
+        let new =
+            Arc::new(ClientInner { nodes, limits, named_writes: client.named_writes, selections: 0.into() });
+        all.push((Arc::downgrade(client), Arc::clone(&new)));
+        Some(new)
+    })
 }
 
 pub(crate) fn connect(address: &str) -> Option<Connecting> {

@@ -34,7 +34,7 @@ async fn real_nodes_give_the_answers_of_the_table() {
 #[test]
 fn the_simulator_gives_the_answers_of_the_table() {
     let failures = tempfile::tempdir().unwrap();
-    let mut app = App::new(|| ()).visit("table", async |v, ()| {
+    let mut app = App::new(|| ()).allow_invalid_requests().visit("table", async |v, ()| {
         assert_no_difference(v.client()).await;
         Ok(())
     });
