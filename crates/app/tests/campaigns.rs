@@ -12,7 +12,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use cartwheel_app::{App, Failure, Summary, Visit};
-use cartwheel_client::{Content, Props, RequestId};
+use cartwheel_client::{Client, Content, Props, RequestId};
 use tempfile::TempDir;
 
 /// `rest` continues the section `[cluster]`.
@@ -195,4 +195,18 @@ fn a_filled_get_shows_its_one_home_and_no_delete_rests_on_it() {
     let crashes = [3, 4]
         .map(|node| format!("[[fault]]\ncrash = {{ at = '200ms', lasts = '1800ms', node = {node} }}\n"));
     fuzz(app, &crashes.concat(), 2).unwrap();
+}
+
+#[test]
+fn clients_that_the_application_creates_reach_the_simulated_cluster() {
+    let shared = Client::builder().build(["127.0.0.1:0"]).unwrap();
+    let app = App::new(|| ()).visit("save", async move |v, ()| {
+        let key = v.id().to_string();
+        shared.bucket("b").put(key.clone(), "x").await?;
+        let get = Client::connect(["127.0.0.1:0"]).await?.bucket("b").get(key);
+        assert!(tokio::spawn(get.send()).await.unwrap()?.is_found());
+        v.sleep(Duration::from_millis(300)).await;
+        Ok(())
+    });
+    fuzz(app, "", 2).unwrap();
 }

@@ -51,6 +51,9 @@ pub struct DataType<K: Kind> {
     is_fetched: bool,
     pending: K::Ops,
     pending_id: Option<RequestId>,
+    /// The last id that the program has set, and the context of that update. With a newer context, a repetition would remove what
+    /// was added in between.
+    last_named: Option<(RequestId, Option<Bytes>)>,
     /// An update that was sent, but may not have been done. The next [`store`](Self::store) sends it again with the same id
     /// before anything else.
     unconfirmed: Option<(DtUpdateReq, RetryPolicy)>,
@@ -113,6 +116,7 @@ impl<K: Kind> DataType<K> {
             is_fetched: false,
             pending: K::Ops::default(),
             pending_id: None,
+            last_named: None,
             unconfirmed: None,
             message: Options::default(),
             timeout: None,
@@ -252,11 +256,23 @@ impl<K: Kind> DataType<K> {
         Ok(self.last_value.as_ref())
     }
 
-    fn needs_context(&self) -> bool {
-        match self.context {
+    async fn context_for_pending(&mut self, client: &Client) -> Result<Option<Bytes>, Error> {
+        if let Some((id, context)) = &self.last_named
+            && self.pending_id == Some(*id)
+        {
+            return Ok(context.clone());
+        }
+        let needs_read = match self.context {
             None => K::removes(&self.pending),
             Some(_) => !self.is_fetched && K::removes_unseen(&self.pending, self.last_value.as_ref()),
+        };
+        if needs_read {
+            self.read(client, Fill::Never).await?;
         }
+        if let Some(id) = self.pending_id {
+            self.last_named = Some((id, self.context.clone()));
+        }
+        Ok(self.context.clone())
     }
 
     async fn send_pending(&mut self, client: &Client, op: DtOp) -> Result<(), Error> {
@@ -264,9 +280,7 @@ impl<K: Kind> DataType<K> {
         if self.message.w == Some(0) {
             return Err(Error::Refused("w is 0, but a quorum must be at least 1".to_owned()));
         }
-        if self.needs_context() {
-            self.read(client, Fill::Never).await?;
-        }
+        let context = self.context_for_pending(client).await?;
         // Nodes that do not remember the ids of writes would count an increment for each attempt, and generate a new key.
         let remembers_ids = self.bucket.client.inner.named_writes;
         let is_repeatable = remembers_ids || (self.key.is_some() && !K::adds_up(&self.pending));
@@ -275,7 +289,7 @@ impl<K: Kind> DataType<K> {
             bucket: self.bucket.name.clone(),
             bucket_type: Bytes::copy_from_slice(self.bucket.bucket_type()),
             key: self.key.clone(),
-            context: self.context.clone(),
+            context,
             op,
             w: self.message.w,
             dw: self.message.dw,

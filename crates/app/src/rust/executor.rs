@@ -19,7 +19,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, advance};
 
 use super::crashes::with_crashes;
-use super::world::{Outbox, SimulatedWorld, address};
+use super::world::{CLIENT, Outbox, SimulatedWorld, address};
 use super::{App, Visit, panics};
 use crate::program::{Action, CHECK, Ending, Event, Mistake, Program, SETUP, Task};
 
@@ -61,7 +61,7 @@ impl<'a, S: 'static> Executor<'a, S> {
             .on_thread_start(move || panics::report_to(Some(of_blocking_tasks.clone())))
             .build()
             .expect("a runtime without I/O needs nothing of the system");
-        set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), seed))));
+        set_world(Some(Rc::new(SimulatedWorld::new(outbox.clone(), seed, nodes))));
         let entered = runtime.enter();
         let client = |(client, nodes): (usize, &Vec<u32>)| {
             let built = app.client.clone().build(nodes.iter().map(|node| address(client, *node)));
@@ -118,7 +118,7 @@ impl<'a, S: 'static> Executor<'a, S> {
         let crashes = if [SETUP, CHECK].contains(&&*name) { 0.0 } else { self.app.crashes };
         let running =
             AssertUnwindSafe(with_crashes(running, self.outbox.clone(), crashes, seed)).catch_unwind();
-        self.visits.push(Box::pin(running.map(move |ending| Action::End {
+        self.visits.push(Box::pin(CLIENT.scope(client, running).map(move |ending| Action::End {
             client,
             ending: ending.unwrap_or_else(|_| Ending::Failed(panics::take_last())),
         })));

@@ -91,7 +91,14 @@ impl Drop for Pending {
     }
 }
 
+tokio::task_local! {
+    /// The client of the visit that runs. A spawned task has none.
+    pub static CLIENT: usize;
+}
+
 pub struct SimulatedWorld {
+    /// The nodes that each client knows.
+    addresses: Vec<Vec<String>>,
     outbox: Outbox,
     random: RefCell<Draws>,
 }
@@ -106,15 +113,20 @@ fn parse_address(address: &str) -> Option<(usize, u32)> {
 }
 
 impl SimulatedWorld {
-    pub fn new(outbox: Outbox, seed: u64) -> Self {
-        Self { outbox, random: Draws::from(seed).into() }
+    pub fn new(outbox: Outbox, seed: u64, nodes: &[Vec<u32>]) -> Self {
+        let known =
+            |(client, nodes): (usize, &Vec<u32>)| nodes.iter().map(|node| address(client, *node)).collect();
+        Self {
+            addresses: nodes.iter().enumerate().map(known).collect(),
+            outbox,
+            random: Draws::from(seed).into(),
+        }
     }
 }
 
 impl World for SimulatedWorld {
     fn connect(&self, address: &str) -> Connecting {
-        let ends = parse_address(address)
-            .unwrap_or_else(|| panic!("{address} is not simulated; use the client of the visit"));
+        let ends = parse_address(address).expect("each client has got simulated nodes");
         let outbox = self.outbox.clone();
         Box::pin(async move {
             let mut pending = outbox.send(ends, Request::Connect);
@@ -125,6 +137,12 @@ impl World for SimulatedWorld {
                 Stream { outbox, ends, written: BytesMut::new(), pending: None, received: Bytes::new() };
             Ok(Box::new(stream) as Box<dyn Transport>)
         })
+    }
+
+    fn nodes_instead_of(&self, address: &str) -> Option<&[String]> {
+        let known = parse_address(address).and_then(|(client, _)| self.addresses.get(client));
+        let is_simulated = known.is_some_and(|known| known[0] == address);
+        (!is_simulated).then(|| &*self.addresses[CLIENT.try_with(|client| *client).unwrap_or(0)])
     }
 
     fn random_bits(&self) -> u64 {
