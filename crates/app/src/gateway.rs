@@ -243,7 +243,9 @@ impl<'a> Gateway<'a> {
         if served.call.is_some() {
             return self.requests.remove(&ticket).map(|_| reply);
         }
+        let client = served.client;
         let ns = self.round_trip_ns(cluster, ticket)?;
+        self.traffic.entry(client).or_default().contacts += 1;
         self.reply_after(cluster, ticket, ns, reply);
         None
     }

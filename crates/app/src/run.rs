@@ -66,6 +66,8 @@ struct Run<'a> {
     last_end_ns: u64,
     /// While the tasks in the background stand still, their inputs wait here for the check.
     held: Option<Vec<AppInput>>,
+    /// The last request of the setup or the check, if it was invalid.
+    may_be_caught: Option<InvalidRequest>,
     is_watching: bool,
     invalid: Option<(String, Ticket)>,
     mistake: Option<(String, Mistake)>,
@@ -95,6 +97,7 @@ pub fn run(
         latest_tasks: BTreeMap::new(),
         last_end_ns: 0,
         held: None,
+        may_be_caught: None,
         is_watching: false,
         invalid: None,
         mistake: None,
@@ -257,10 +260,19 @@ impl Run<'_> {
         }
     }
 
-    /// An invalid request fails the run before the application can swallow the error.
+    /// An invalid request fails the run before a visit can swallow the error. The setup and the check are the test's own code, which may
+    /// expect it.
     fn judge_requests(&mut self, cluster: &Cluster<'_, '_>) {
-        if let Some(InvalidRequest { ticket, client, why }) = self.gateway.first_invalid.take()
-            && let Some(task) = self.latest_tasks.get(&client)
+        let Some(request) = self.gateway.first_invalid.take() else { return };
+        if self.tasks.get(&request.client).is_some_and(|(task, _)| [SETUP, CHECK].contains(&&*task.name)) {
+            self.may_be_caught = Some(request);
+        } else {
+            self.fail_by(cluster, request);
+        }
+    }
+
+    fn fail_by(&mut self, cluster: &Cluster<'_, '_>, InvalidRequest { ticket, client, why }: InvalidRequest) {
+        if let Some(task) = self.latest_tasks.get(&client)
             && !self.definition.allows_invalid_requests
             && self.mistake.is_none()
         {
@@ -278,6 +290,7 @@ impl Run<'_> {
         for action in self.program.step(cluster.now_ns(), event) {
             match action {
                 Action::Send { ticket, client, node, request, timeout_ns } => {
+                    self.may_be_caught = None;
                     self.gateway.send(
                         (cluster, &mut self.story),
                         (ticket, client, node),
@@ -304,6 +317,9 @@ impl Run<'_> {
     fn end(&mut self, cluster: &mut Cluster<'_, '_>, client: usize, ending: Ending) {
         let Some((task, _)) = self.tasks.remove(&client) else { return };
         self.last_end_ns = cluster.now_ns();
+        if let (Some(request), Ending::Error(_)) = (self.may_be_caught.take(), &ending) {
+            self.fail_by(cluster, request);
+        }
         let (tally, is_done) =
             (self.tallies.entry(task.name.clone()).or_default(), matches!(ending, Ending::Done));
         match ending {

@@ -84,9 +84,11 @@ impl Summary {
         }
         let mut all = Traffic::default();
         definition.visits.iter().for_each(|name| all += self.traffic[name]);
+        // A test may do its work in the setup or the check, with visits that only ping.
+        let has_answers = self.traffic.values().any(|traffic| traffic.answers > 0);
         let why = match all {
-            Traffic { answers: 0, .. } => {
-                "no request of a visit has reached the cluster. The visits may use no client, or swallow its errors"
+            Traffic { answers: 0, contacts, .. } if contacts == 0 || !has_answers => {
+                "no request of a visit has reached the cluster's data. The visits may use no client, or swallow its errors"
             }
             Traffic { writes: 1.., answered_writes: 0, .. } => {
                 "every write of a visit has failed. Let the visits pass their errors on to see why"

@@ -8,6 +8,8 @@ pub struct Traffic {
     pub answers: u64,
     pub writes: u64,
     pub answered_writes: u64,
+    /// These requests, such as pings, have reached a node without naming a key.
+    pub contacts: u64,
 }
 
 impl Traffic {
@@ -24,6 +26,7 @@ impl AddAssign for Traffic {
     fn add_assign(&mut self, other: Self) {
         self.requests += other.requests;
         self.answers += other.answers;
+        self.contacts += other.contacts;
         self.writes += other.writes;
         self.answered_writes += other.answered_writes;
     }

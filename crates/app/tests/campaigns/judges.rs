@@ -87,19 +87,12 @@ fn data_types() -> App<()> {
 fn sessions() -> App<()> {
     App::new(|| ())
         .visit("put", async |v, ()| {
-            let content = Content::text("x").with_index_int("n_int", v.random(9) as i64);
+            let content = Content::text("x").with_index_int("n", v.random(9) as i64);
             v.client().bucket("b").put(v.random(40).to_string(), content).ttl(ttl(v)).await.map(drop)
         })
         .visit("query", async |v, ()| {
             v.sleep(Duration::from_millis(100)).await;
-            v.client()
-                .bucket("b")
-                .query_int_range("n_int", 2..=6)
-                .page_size(9)
-                .entries()
-                .all()
-                .await
-                .map(drop)
+            v.client().bucket("b").query_int_range("n", 2..=6).page_size(9).entries().all().await.map(drop)
         })
 }
 
@@ -148,24 +141,47 @@ fn the_bucket_types_are_created_after_an_early_outage() {
 }
 
 #[test]
+fn a_bucket_with_fewer_homes_converges_without_anti_entropy() {
+    let app = App::new(|| ()).bucket_type("t", &Props { n_val: Some(2), ..Props::default() });
+    let app = app.visit("put", async |v, ()| {
+        v.client().bucket_type("t").bucket("b").update("k", |_| "x").await.map(drop)
+    });
+    fuzz(app, "anti_entropy = false", 1).unwrap();
+}
+
+#[test]
 fn planted_bugs_are_faults_of_the_store() {
-    let registers = App::new(|| ()).bucket_type("map", &of_type("map")).visit("assign", async |v, ()| {
-        let mut map = v.client().bucket_type("map").bucket("b").map(v.id().to_string());
+    let expiring = || {
+        App::new(|| ()).visit("go", async |v, ()| {
+            let bucket = v.client().bucket("b");
+            for seconds in [1, 40] {
+                bucket
+                    .put("k", Content::text("x").with_index_int("n", seconds))
+                    .ttl(Duration::from_secs(seconds as u64))
+                    .await?;
+            }
+            v.sleep(Duration::from_millis(1_100)).await;
+            bucket.query_int("n", 1).entries().all().await.map(drop)
+        })
+    };
+    let registers = App::new(|| ()).bucket_type("map", &of_type("map")).visit("go", async |v, ()| {
+        let mut map = v.client().bucket_type("map").bucket("b").map("k");
         for value in ["old", "new"] {
             map.edit().register("f").assign(value);
             map.store().await?;
         }
         Ok(())
     });
-    for (app, flaw, promise) in [
-        (sessions(), Flaw::ListingsIgnoreExpiry, "(ListingTruth)"),
-        (sessions(), Flaw::ExpiryTakesSiblings, "(Expires)"),
-        (registers, Flaw::AssignmentIgnoresContext, "(Merged)"),
+    for (app, flaw, loss, promise) in [
+        (expiring(), Flaw::ListingsIgnoreExpiry, 0.0, "(ListingTruth)"),
+        (expiring(), Flaw::ExpiryTakesSiblings, 0.0, "(Expires)"),
+        (registers, Flaw::AssignmentIgnoresContext, 0.2, "(Merged)"),
     ] {
         let directory = tempfile::tempdir().unwrap();
-        let app = app.flaw(flaw).failures(directory.path());
-        let story =
-            app.try_fuzz(four_seconds(&directory, "[network]\nloss = 0.05"), 0..20).unwrap_err().story;
+        let app = app.flaw(flaw).failures(directory.path()).shrink_for(Duration::ZERO);
+        let rest =
+            format!("[network]\nloss = {loss}\n[[app_visit]]\nat = '300ms'\nclient = 1\nname = 'go'\nid = 1");
+        let story = app.try_fuzz(four_seconds(&directory, &rest), 0..200).unwrap_err().story;
         assert!(story.contains(promise) && story.contains("The fault is in the store"), "{story}");
     }
 }

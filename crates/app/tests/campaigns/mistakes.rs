@@ -18,7 +18,7 @@ fn writer() -> App<()> {
 
 #[test]
 fn the_panic_of_a_task_fails_the_run_even_after_the_last_visit() {
-    for seconds in [0, 5] {
+    for seconds in [0, 2] {
         let app = writer().finally(async move |_, ()| {
             tokio::spawn(async move {
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
@@ -45,7 +45,7 @@ fn a_task_that_writes_for_ever_lets_the_run_end() {
         });
         Ok(())
     });
-    assert_eq!(fuzz(app, "[disk]\nsync.fixed.value = '30ms'", 1).unwrap().visits["check"], 1);
+    assert_eq!(fuzz(app, "[disk]\nsync.fixed.value = '200ms'", 1).unwrap().visits["check"], 1);
 }
 
 async fn invalid_request(v: &Visit, number: usize) -> Result<(), Error> {
@@ -84,9 +84,15 @@ fn an_invalid_request_fails_with_its_place_even_if_its_error_is_swallowed() {
 }
 
 #[test]
+fn an_invalid_request_that_ends_the_setup_is_named() {
+    let story = story(writer().setup(async |v, ()| invalid_request(v, 0).await), "");
+    assert!(story.contains("`setup`, because it sends an invalid request"), "{story}");
+}
+
+#[test]
 fn the_limits_are_those_of_a_real_node_unless_the_scenario_names_others() {
     let app = |accepted: usize| {
-        writer().allow_invalid_requests().setup(async move |v, ()| {
+        writer().setup(async move |v, ()| {
             for count in 0..=accepted {
                 assert_eq!(v.client().bucket("b").put("k", "x").await.is_ok(), count < accepted);
             }

@@ -37,6 +37,8 @@ pub(crate) struct Nodes {
     streams: Streams,
     /// All nodes share it, so that an input allocates nothing.
     outbox: Outbox,
+    /// An application can give a bucket fewer than N homes, and only anti-entropy would bring its keys to the others.
+    pub repairs_only_n_val: bool,
 }
 
 impl Nodes {
@@ -51,6 +53,7 @@ impl Nodes {
             names: Names::default(),
             streams,
             outbox: Outbox::new(),
+            repairs_only_n_val: false,
         }
     }
 
@@ -136,7 +139,10 @@ impl Nodes {
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {
-        let mut states = self.home_states(ring, key).map(|(_, state)| state);
+        let status =
+            self.repairs_only_n_val.then(|| self.iter().filter(|it| !it.is_gone()).find_map(Process::status));
+        let homes = status.flatten().map_or(u8::MAX, |status| status.effective_props_of_key(key).n);
+        let mut states = self.home_states(ring, key).take(homes.into()).map(|(_, state)| state);
         states.next().is_none_or(|first| states.all(|state| first.is_same_set(state)))
     }
 

@@ -86,6 +86,7 @@ pub fn run_with_keys<'a>(
 ) -> (Report, Scenario) {
     let mut simulator = Simulator::new(scenario, further, seed, observers);
     simulator.clients.serve_application();
+    simulator.nodes.repairs_only_n_val = !scenario.cluster.anti_entropy;
     simulator.oracle.serve_application(application.indexer());
     let (indexer, mut listed) = (application.indexer(), BTreeMap::<_, Vec<_>>::new());
     for visit in &scenario.app_visit {

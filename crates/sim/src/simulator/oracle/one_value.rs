@@ -1,4 +1,4 @@
-//! Tracks the buckets that keep only one value, because of `last_write_wins` or `allow_mult = false`.
+//! Tracks the buckets that keep only one value, because of `last_write_wins`, `write_once` or `allow_mult = false`.
 //!
 //! Only an operator's request makes a bucket one of these. A node that drops versions without such a request is to blame.
 
@@ -56,8 +56,11 @@ impl OneValueBuckets {
     }
 
     pub fn on_request(&mut self, at_ns: u64, op: &AdminOp) {
-        let keeps_one =
-            |props: &Props| props.last_write_wins == Some(true) || props.allow_mult == Some(false);
+        let keeps_one = |props: &Props| {
+            props.last_write_wins == Some(true)
+                || props.allow_mult == Some(false)
+                || props.write_once == Some(true)
+        };
         self.keys.change_each(|rivalry| rivalry.safe.clear());
         match op {
             AdminOp::SetProps { bucket, props }
