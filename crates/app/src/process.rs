@@ -67,7 +67,7 @@ enum Line<'a> {
     Passed {
         text: String,
         #[serde(flatten)]
-        summary: Summary,
+        summary: Box<Summary>,
     },
     Failed(Box<Failure>),
 }
@@ -125,7 +125,7 @@ pub fn serve(on_error: fn(&str) -> !) {
     let workers = workers.into_iter().flat_map(Pipes::inherited).map(worker).collect();
     let process = Process { workers, on_error: Some(on_error), ..worker(pipes) };
     let result = match fuzz(&process, &Settings { threads: 1, ..settings }) {
-        Ok(summary) => Line::Passed { text: summary.to_string(), summary },
+        Ok(summary) => Line::Passed { text: summary.to_string(), summary: Box::new(summary) },
         Err(failure) => Line::Failed(failure),
     };
     process.pipes().send(&result).unwrap_or_else(|why| on_error(&why));
