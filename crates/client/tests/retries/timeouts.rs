@@ -56,10 +56,10 @@ async fn serve(mut stream: DuplexStream, delay: impl Fn(&str) -> Duration) -> io
                 &RpbGetResp { content, vclock: Some("read".into()), ..RpbGetResp::default() },
             ),
             code::DT_FETCH_REQ => {
-                frame::put(&mut response, &DtFetchResp { data_type: 2, ..DtFetchResp::default() })
+                frame::put(&mut response, &DtFetchResp { data_type: 2, ..DtFetchResp::default() });
             }
             code::LIST_KEYS_REQ => {
-                (0..1_000).for_each(|_| frame::put_bare(&mut response, code::LIST_KEYS_RESP))
+                (0..1_000).for_each(|_| frame::put_bare(&mut response, code::LIST_KEYS_RESP));
             }
             other => frame::put_bare(&mut response, other + 1),
         }
