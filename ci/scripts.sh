@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks everything in Python and JavaScript: lints, types, the wheel, the tests with it, and the pages in a browser. Also lints the workflow for GitHub.
+# Checks everything in Python and JavaScript: lints, types, the wheel, the tests with it, and the pages in a browser. Also lints the workflows for GitHub.
 #
 #   ci/scripts.sh [ray]      `ray` also compares a sweep on a local Ray with one in a single process
 set -euo pipefail
@@ -9,7 +9,7 @@ tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
 PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH
-pip install --quiet duckdb maturin mypy pandas polars pytest pytest-timeout pyyaml ruff urllib3
+pip install --quiet maturin mypy ruff urllib3 -r python/requirements-test.txt
 command -v actionlint >/dev/null || { micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint >/dev/null && PATH=$PATH:$tools/conda/bin; }
 npm install --silent --no-package-lock --prefix ci
 
@@ -18,7 +18,7 @@ ruff format --no-cache --check
 mypy --strict --cache-dir "$tools/mypy" python/src bench/applications.py ci/api ci/one_fault_load.py
 eslint --config ci/lint/eslint.config.mjs examples/fetch ci/lint ci/pages crates/*/src/**/*.js
 tsc --project ci/lint
-actionlint deploy/campaigns/fuzz.yml
+actionlint deploy/campaigns/fuzz.yml .github/workflows/*.yml
 
 rm -rf "$tools/wheels"
 (cd python && maturin build --quiet --release --locked --out "$tools/wheels")

@@ -4,8 +4,9 @@ FROM rust:1.95-alpine AS build
 RUN apk add --no-cache musl-dev gcc
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --target x86_64-unknown-linux-musl \
-    && cp target/x86_64-unknown-linux-musl/release/cartwheel /cartwheel \
+# The toolchain of this image links statically with musl, for the platform that Docker builds for.
+RUN cargo build --release --locked \
+    && cp target/release/cartwheel /cartwheel \
     && mkdir -p /empty/data
 
 FROM scratch
