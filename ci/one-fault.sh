@@ -4,7 +4,7 @@
 #
 #   ci/one-fault.sh [OLD_BINARY]      with it, the nodes begin as that build, and are first upgraded one by one under the load
 #
-# FAULTS sets another number of faults, CARTWHEEL_BINARY another build than the release build, and PYTHON a Python with urllib3.
+# FAULTS sets another number of faults, CARTWHEEL_BINARY another build than the release build, and PYTHON a Python with h11 and urllib3.
 set -euo pipefail
 OLD_BINARY=${1:-${OLD_BINARY:-}}
 OLD_BINARY=${OLD_BINARY:+$(realpath -e "$OLD_BINARY")}
@@ -18,7 +18,7 @@ fi
 if [ -z "${PYTHON:-}" ]; then
   PYTHON=$target/script-tools/bin/python
   [ -x "$PYTHON" ] || python3 -m venv "$target/script-tools"
-  "$PYTHON" -m pip install --quiet urllib3
+  "$PYTHON" -m pip install --quiet h11 urllib3
 fi
 export OLD_BINARY CARTWHEEL_BINARY PYTHON
 ci/test.sh --test real one_fault_trial -- --ignored --nocapture

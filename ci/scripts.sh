@@ -9,7 +9,7 @@ tools=$(realpath -m "${CARGO_TARGET_DIR:-target}")/script-tools
 
 [ -x "$tools/bin/pip" ] || python3 -m venv "$tools"
 PATH=$tools/bin:$PWD/ci/node_modules/.bin:$PATH
-pip install --quiet maturin mypy ruff urllib3 -r python/requirements-test.txt
+pip install --quiet maturin mypy ruff h11 time-machine urllib3 -r python/requirements-test.txt
 command -v actionlint >/dev/null || { micromamba create -y -q -p "$tools/conda" -c conda-forge actionlint >/dev/null && PATH=$PATH:$tools/conda/bin; }
 npm install --silent --no-package-lock --prefix ci
 

@@ -68,7 +68,7 @@ impl Load {
         }
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
         let python_output = cluster.dir.path().join("python.json");
-        let python = command(std::env::var_os("PYTHON").expect("PYTHON names a Python with urllib3"))
+        let python = command(std::env::var_os("PYTHON").expect("PYTHON names a Python with h11 and urllib3"))
             .arg(root.join("ci/one_fault_load.py"))
             .args(cluster.nodes.iter().map(|node| node.http.to_string()))
             .env("PYTHONPATH", root.join("python/src"))
