@@ -6,6 +6,7 @@
 
 pub(super) mod entries;
 
+use cartwheel_core::datatype::Kind;
 use cartwheel_core::id::{CallId, RequestId};
 use cartwheel_core::import::{Deletes, Homes, Outcome, Target};
 use cartwheel_core::listing::ListingReply;
@@ -21,7 +22,7 @@ use super::oracle::ledger::Intent;
 use super::streams::{Component, Stream, Streams};
 use super::workload::AttemptFailure;
 use crate::node_index::NodeIndex;
-use crate::scenario::{FurtherKeys, Scenario, Span, TypeSpec};
+use crate::scenario::{FurtherKeys, Scenario, Span};
 use crate::views::report::Feature;
 
 const POLL_NS: u64 = 10_000_000;
@@ -41,7 +42,7 @@ pub(crate) struct Ledger {
 #[derive(Debug)]
 struct Owner {
     key: Key,
-    kind: Option<TypeSpec>,
+    kind: Option<Kind>,
     stream: Stream,
     entries: u8,
     export: Option<Siblings>,
@@ -68,6 +69,7 @@ enum Step {
 #[derive(Debug)]
 enum Task {
     Write,
+    Remove,
     Delete,
     BucketDelete,
     Export,
@@ -196,6 +198,7 @@ impl Simulator<'_> {
             (_, 0..8) if owner.export.is_some() => import,
             (_, 0..16) => Task::Export,
             (_, 16..23) => Task::Delete,
+            (_, 23..27) if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,
             (_, 23..31) => Task::Write,
             _ => {
                 let unread = Answer::new(&Siblings::default(), Policy::KeepSiblings, None, Vec::new());
@@ -207,7 +210,7 @@ impl Simulator<'_> {
 
     fn read_ledger(&mut self, index: usize, node: NodeIndex, task: Task) {
         let options = match task {
-            Task::Write | Task::Delete => ReadOptions::default(),
+            Task::Write | Task::Remove | Task::Delete => ReadOptions::default(),
             Task::BucketDelete | Task::Export => Homes::Majority.read_options(),
             Task::Import(_, homes) => homes.read_options(),
         };
@@ -227,6 +230,10 @@ impl Simulator<'_> {
             (Task::Delete, _) if is_found => (Intent::Delete, delete(options), None, None),
             (Task::BucketDelete, _) if is_found => {
                 (Intent::Delete, delete(WriteOptions::default()), None, Some(Feature::BucketDelete))
+            }
+            (Task::Remove, _) if owner.entries > 0 => {
+                let number = (owner.entries - 1).saturating_sub(owner.stream.below(3) as u8);
+                (Intent::Remove(entries::entry(number)), entries::remove(owner.kind, number), None, None)
             }
             (Task::Write, _) if owner.entries < ENTRIES_MAX => {
                 let number = owner.entries;

@@ -1,12 +1,14 @@
 //! Defines the keys of the ledger, and how each kind of value holds their entries.
 
 use bytes::Bytes;
-use cartwheel_core::datatype::{FieldOp, MapOp, MergedValue, Op, SetOp};
+use cartwheel_core::datatype::{
+    Field, FieldKind, FieldOp, FieldValue, FlagOp, Kind, Map, MapOp, MergedValue, Op, SetOp, State,
+};
 use cartwheel_core::version::{Context, Siblings, Value};
 use cartwheel_core::{ClientOp, Key, WriteOptions};
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::scenario::{Fault, FurtherKeys, Scenario, TypeSpec};
-use crate::simulator::workload::changes::{counter_value, elements};
+use crate::scenario::{Fault, FurtherKeys, Scenario};
 
 /// A set of entries. Each has two bits, of which the higher one shows that a counter has counted it twice.
 pub type Entries = u64;
@@ -15,10 +17,12 @@ pub const DOUBLED: Entries = 0xAAAA_AAAA_AAAA_AAAA;
 /// An increment has room for so many entries.
 pub const ENTRIES_MAX: u8 = 30;
 pub const PREFIX: &str = "ledger-";
-const FIELD: &str = "set";
+/// With this precision, each entry has a register of its own in a HyperLogLog.
+const PRECISION: u8 = 9;
 
-/// Returns each key with its data type. The keys are in the buckets of the workload, so that their properties change too.
-pub fn keys(scenario: &Scenario, further: &FurtherKeys) -> Vec<(Key, Option<TypeSpec>)> {
+/// Returns each key with its data type. The keys are in the buckets of the workload, so that their properties change too. If the
+/// scenario has a bucket type, the last two are in it.
+pub fn keys(scenario: &Scenario, further: &FurtherKeys) -> Vec<(Key, Option<Kind>)> {
     let drops_siblings = |fault: &Fault| match *fault {
         Fault::SetBucketProps { allow_mult, last_write_wins, .. }
         | Fault::SetProps { allow_mult, last_write_wins, .. } => {
@@ -27,13 +31,22 @@ pub fn keys(scenario: &Scenario, further: &FurtherKeys) -> Vec<(Key, Option<Type
         _ => false,
     };
     let keeps_siblings = !scenario.cluster.last_write_wins && !scenario.all_faults().any(drops_siblings);
-    let kinds = [None, Some(TypeSpec::Counter), Some(TypeSpec::Set), Some(TypeSpec::Map)];
-    let key = |(number, kind): (u32, Option<TypeSpec>)| {
+    let [counter, set, map, gset, hll] =
+        [Kind::Counter, Kind::Set, Kind::Map, Kind::GSet, Kind::Hll].map(Some);
+    let kinds = [None, counter, set, map, None, counter, gset, map, hll, set, None];
+    let bucket_type = scenario.all_faults().find_map(|fault| match fault {
+        Fault::SetType { name, .. } => Some(name.as_bytes()),
+        _ => None,
+    });
+    let key = |(number, kind): (u32, Option<Kind>)| {
+        let bucket_type =
+            bucket_type.filter(|_| number as usize + 2 >= kinds.len()).unwrap_or(Key::DEFAULT_TYPE);
         let bucket = scenario.workload.kind.bucket(number % scenario.workload.buckets);
-        (Key::new(bucket.as_bytes(), format!("{PREFIX}{number}").as_bytes()), kind.filter(|_| keeps_siblings))
+        let key = Key::typed(bucket_type, bucket.as_bytes(), format!("{PREFIX}{number}").as_bytes());
+        (key, kind.filter(|_| keeps_siblings))
     };
-    let count = if further.workload.ledger_every.is_some_and(|every| !every.is_zero()) { 8 } else { 0 };
-    (0..count).zip(kinds.into_iter().cycle()).map(key).collect()
+    let is_wanted = further.workload.ledger_every.is_some_and(|every| !every.is_zero());
+    (0..).zip(kinds).filter(|_| is_wanted).map(key).collect()
 }
 
 pub fn entry(number: u8) -> Entries {
@@ -41,29 +54,76 @@ pub fn entry(number: u8) -> Entries {
 }
 
 /// Returns the request that writes the entry `number`. Only a plain value replaces what `context` contains.
-pub fn write(kind: Option<TypeSpec>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
+pub fn write(kind: Option<Kind>, number: u8, context: Context, options: WriteOptions) -> ClientOp {
     let bytes = Bytes::from(vec![number]);
     let add = SetOp { adds: vec![bytes.clone()], removes: Vec::new() };
+    let field = |op| MapOp { removes: Vec::new(), updates: vec![(bytes.clone(), op)] };
     let op = match kind {
         None => return ClientOp::Put { context, value: Value::Data(bytes), options },
-        Some(TypeSpec::Counter) => Op::Counter(entry(number) as i64),
-        Some(TypeSpec::Set) => Op::Set(add),
-        Some(TypeSpec::Map) => {
-            Op::Map(MapOp { removes: Vec::new(), updates: vec![(FIELD.into(), FieldOp::Set(add))] })
-        }
+        Some(Kind::Counter) => Op::Counter(entry(number) as i64),
+        Some(Kind::Set) => Op::Set(add),
+        Some(Kind::GSet) => Op::GSet(add.adds),
+        Some(Kind::Hll) => Op::Hll { precision: PRECISION, adds: add.adds },
+        Some(Kind::Map) => Op::Map(field(match field_kind(number) {
+            FieldKind::Set => FieldOp::Set(add),
+            FieldKind::Counter => FieldOp::Counter(1),
+            FieldKind::Flag => FieldOp::Flag(FlagOp::Enable),
+            FieldKind::Register => FieldOp::Register(bytes.clone()),
+            FieldKind::Map => FieldOp::Map(field(FieldOp::Set(add))),
+        })),
     };
     ClientOp::Update { op, context: None, options: WriteOptions { condition: None, ..options } }
 }
 
+/// Returns the request that removes the entry `number` from a map or a set, without a context.
+pub fn remove(kind: Option<Kind>, number: u8) -> ClientOp {
+    let name = Bytes::from(vec![number]);
+    let op = if kind == Some(Kind::Map) {
+        Op::Map(MapOp { removes: vec![Field { name, kind: field_kind(number) }], updates: Vec::new() })
+    } else {
+        Op::Set(SetOp { adds: Vec::new(), removes: vec![name] })
+    };
+    ClientOp::Update { op, context: None, options: WriteOptions { ttl: Some(0), ..WriteOptions::default() } }
+}
+
+/// In a map, each entry is a field.
+fn field_kind(number: u8) -> FieldKind {
+    let kinds = [FieldKind::Set, FieldKind::Counter, FieldKind::Flag, FieldKind::Register, FieldKind::Map];
+    kinds[usize::from(number) % kinds.len()]
+}
+
 pub fn of(state: &Siblings) -> Entries {
-    let add = |all: Entries, bytes: &Bytes| all | entry(bytes[0]);
     let Some(value) = MergedValue::of_any(state) else {
         let plain = state
             .versions()
             .iter()
             .filter_map(|it| if let Value::Data(bytes) = &it.value { Some(bytes) } else { None });
-        return plain.fold(0, add);
+        return of_elements(plain);
     };
-    let counted = counter_value(&value, &Vec::new()) as Entries;
-    elements(&value, &Vec::new()).chain(elements(&value, &vec![FIELD])).fold(counted, add)
+    match value.state() {
+        State::Counter(counter) => counter.value() as Entries,
+        State::Set(set) => of_elements(set.elements()),
+        State::GSet(set) => of_elements(set),
+        State::Map(map) => of_fields(map),
+        State::Hll(hll) => {
+            let is_added =
+                |number: &u8| hll.registers()[(xxh3_64(&[*number]) >> (64 - PRECISION)) as usize] > 0;
+            (0..ENTRIES_MAX).filter(is_added).map(entry).sum()
+        }
+    }
+}
+
+fn of_elements<'a>(elements: impl IntoIterator<Item = &'a Bytes>) -> Entries {
+    elements.into_iter().fold(0, |all, bytes| all | entry(bytes[0]))
+}
+
+fn of_fields(map: &Map) -> Entries {
+    let entries = map.0.iter().map(|(field, held)| match &held.value {
+        FieldValue::Set(set) => of_elements(set.elements()),
+        FieldValue::Counter(counter) => entry(field.name[0]) * counter.value().min(2) as Entries,
+        FieldValue::Flag(flag) => entry(field.name[0]) * Entries::from(flag.is_on()),
+        FieldValue::Register(register) => of_elements(register.value()),
+        FieldValue::Map(inner) => of_fields(inner),
+    });
+    entries.sum()
 }

@@ -19,6 +19,7 @@ use crate::simulator::ledger::entries::{self, DOUBLED, Entries};
 #[derive(Clone, Copy, Debug)]
 pub enum Intent {
     Write(Entries),
+    Remove(Entries),
     Delete,
     Import(Entries, Outcome),
 }
@@ -80,8 +81,8 @@ impl LedgerOracle {
             claims.present &= !(shown | if seen.is_empty() { 0 } else { account.imported });
             pending.absent = if is_current { shown } else { 0 };
         }
-        if let ClientOp::Update { op: Op::Counter(_), .. } = op {
-            // If the coordinator has missed a delete, its earlier counts survive with the new one.
+        if let ClientOp::Update { op: Op::Counter(_) | Op::GSet(_) | Op::Hll { .. }, .. } = op {
+            // If the coordinator has missed a delete, its earlier counts survive with the new one, as does a value that only grows.
             snapshot.copies(key).for_each(|(_, held)| claims.absent &= !entries::of(held));
         }
         let expires = match op {
@@ -91,6 +92,11 @@ impl LedgerOracle {
         };
         match intent {
             Intent::Write(entry) => pending.present = entry,
+            Intent::Remove(entry) => {
+                claims.present &= !entry;
+                // An import can give the entry a second dot, which the coordinator may lack.
+                pending.absent = if is_current { entry & !account.imported } else { 0 };
+            }
             Intent::Import(exported, Outcome::Imported | Outcome::Undeleted) => {
                 (claims.absent, account.imported) = (claims.absent & !exported, account.imported | exported);
                 // If a disk still has a value, the import may meet a delete that is under way.

@@ -4,7 +4,7 @@ use super::{DATA_TYPES, pick, tenths};
 use crate::scenario::latency::Share;
 use crate::scenario::{
     ArrivalSpec, Fault, KindSpec, Latency, ListingSpec, Mix, PopularitySpec, Probability, RequestMix,
-    Scenario, ScenarioFile, Span, TypeSpec, WorkloadSpec,
+    Scenario, ScenarioFile, Span, TypeSpec, TypeStep, WorkloadSpec,
 };
 use crate::simulator::streams::Stream;
 
@@ -124,4 +124,16 @@ pub(super) fn draw_ledger(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let every = Span::from_ms(pick(stream, &[100, 300]));
     let is_possible = scenario.disk.device.is_none() && scenario.cluster.anti_entropy;
     scenario.further.workload.ledger_every = (stream.below(3) == 0 && is_possible).then_some(every);
+    if scenario.further.workload.ledger_every.is_some() && stream.below(2) == 0 {
+        let at = Span::from_ms(1);
+        let steps = [TypeStep::Create, TypeStep::Activate].map(|step| Fault::SetType {
+            at,
+            node: 1,
+            name: "ledger".into(),
+            step,
+            node_confirms: None,
+        });
+        scenario.fault.extend(steps);
+        scenario.fault.sort_by_key(Fault::at);
+    }
 }
