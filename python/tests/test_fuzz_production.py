@@ -327,7 +327,7 @@ async def waits_for_ever():
 def test_what_cannot_be_simulated_has_its_place_even_if_the_exception_is_caught(fuzz, address, monkeypatch):
     def connects(v):
         with contextlib.suppress(BaseException):
-            socket.create_connection(address.split(":"))
+            asyncio.run(asyncio.open_connection(*address.split(":")))
 
     def spins(v, clock):
         began = clock()
@@ -344,6 +344,18 @@ def test_what_cannot_be_simulated_has_its_place_even_if_the_exception_is_caught(
     one, other = socket.socketpair()
     with one, other, fails("has been blocked"):
         fuzz(lambda v: one.recv(1), blocked_seconds=0.5)
+
+
+def test_a_visit_can_use_another_service_through_a_blocking_socket(fuzz):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+
+        def asks(v):
+            with socket.create_connection(server.getsockname(), timeout=30) as own, server.accept()[0] as other:
+                other.sendall(b"7")
+                assert own.recv(1) == b"7"
+            v.client.get("prices", "tea")
+
+        assert sum(fuzz(asks).visits.values()) > 0
 
 
 def test_a_thread_from_outside_cannot_take_a_visit_to_real_nodes(fuzz, address):

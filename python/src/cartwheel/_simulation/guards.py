@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from .._world import OUTSIDE_A_VISIT
-from . import places
+from . import places, shared_state
 from .patches import Patches, Real
 from .scheduler import HERE
 
@@ -34,18 +34,12 @@ _collectors: set[int] = set()
 
 
 def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) -> Any:
-    if connection.type == socket.SOCK_STREAM and connection.family != socket.AF_UNIX:
+    """A blocking socket takes no simulated time. The simulated event loop cannot wait for any other."""
+    if connection.type == socket.SOCK_STREAM and not connection.getblocking():
         connection.close()
         run.refuse(REAL_CONNECTION)
+    next(shared_state.CONNECTIONS)
     return real(connection, address)
-
-
-def _resolve(
-    run: "Run", real: Real, host: Any, port: Any, family: int = 0, type: int = 0, *more: int, **named: int
-) -> Any:
-    if type == socket.SOCK_STREAM:
-        run.refuse(REAL_CONNECTION)
-    return real(host, port, family, type, *more, **named)
 
 
 def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) -> Any:
@@ -86,7 +80,6 @@ def _on_dropped_coroutine(run: "Run", real: Real, coroutine: Any) -> None:
 def install(patches: Patches) -> None:
     for name in ("connect", "connect_ex"):
         patches.attribute(socket.socket, name, _connect)
-    patches.attribute(socket, "getaddrinfo", _resolve)
     patches.attribute(multiprocessing.process.BaseProcess, "start", lambda run, *_: run.refuse(REAL_CONNECTION))
     for kind in (queue.Queue, queue.LifoQueue, queue.PriorityQueue):
         patches.attribute(kind, "_put", _put)

@@ -16,6 +16,9 @@ from .. import AsyncClient, Client, Visit
 from .._data_types import _DataType
 from .places import is_own
 
+CONNECTIONS = itertools.count()
+"""A real connection can change the state of another service."""
+
 _OBJECTS_MAX = 200_000
 _PLAIN = {str, bytes, int, float, bool, type(None)}
 _OPAQUE = (Client, AsyncClient, _DataType, Visit, logging.Logger, threading.local, weakref.ref, FrameType)
@@ -24,7 +27,7 @@ _OPAQUE = (Client, AsyncClient, _DataType, Visit, logging.Logger, threading.loca
 def fingerprint(app: type) -> int | None:
     """Returns nothing if there are too many objects to look at."""
     package = app.__module__.partition(".")[0]
-    todo: list[Any] = [app, *(it for it in (sys.stdout, sys.stderr) if hasattr(it, "getvalue"))]
+    todo: list[Any] = [app, CONNECTIONS, *(it for it in (sys.stdout, sys.stderr) if hasattr(it, "getvalue"))]
     seen: dict[int, object] = {}
     facts: list[object] = []
     while todo:
