@@ -73,6 +73,8 @@ pub(crate) struct Gossip {
     is_known_to_majority: bool,
     /// This is true if the store has reported damage. The others learn of its new id only together with that fact.
     is_store_damaged: bool,
+    /// This boot has seen a ring without this node, so the identity of the cluster may well be settled without it.
+    has_waited_to_join: bool,
     /// The peers that have sent requests, and whose states this node has not seen yet.
     peers_to_greet: BTreeSet<NodeId>,
     /// The time of the start, or of the last call that has kept this node from founding a cluster.
@@ -380,6 +382,7 @@ impl Gossip {
     }
 
     fn on_state(&mut self, cx: &mut Cx, from: NodeId, theirs: &Cluster, ready: bool) {
+        self.has_waited_to_join |= !cx.env.cluster.is_active(cx.me()) && cx.env.cluster.ring.epoch().0 > 0;
         if !cx.env.cluster.is_same_cluster(theirs) {
             if !self.has_assumed_wrong_founding(cx, theirs, ready) {
                 return cx.event(Event::Foreign { node: from });
@@ -392,7 +395,7 @@ impl Gossip {
             self.startup.note_answer(cx.env, cx.time(), from, PeerData::reported(ready, is_whole), None);
             return self.note_state_while_yielding(cx, from, theirs);
         }
-        let is_lost = Self::lacks_data(cx, theirs);
+        let is_lost = self.lacks_data(cx, theirs);
         let is_refilling_old_copy = self.keeps_old_data() && cx.env.cluster.is_lost(cx.me());
         self.note_compared(cx, from, Some(theirs));
         let keeps_own_on_tie = cx.has(Flaw::MetadataTiePrefersLocal);

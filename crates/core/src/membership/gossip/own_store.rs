@@ -74,8 +74,8 @@ impl Gossip {
 
     /// Checks whether `theirs` shows that this node has to fetch all its partitions, although it keeps its data. It has
     /// had another store, or the ring has taken steps without it, as after a restore from backups of different times.
-    pub(super) fn lacks_data(cx: &Cx, theirs: &Cluster) -> bool {
-        let Some(_) = cx.env.boot.cluster else { return Self::has_lost_disk(cx, theirs) };
+    pub(super) fn lacks_data(&self, cx: &Cx, theirs: &Cluster) -> bool {
+        let Some(_) = cx.env.boot.cluster else { return self.has_lost_disk(cx, theirs) };
         let (me, own) = (cx.me(), &cx.env.cluster);
         // Only a restore counts, because a cancel or a series of changes skips epochs too. Earlier releases leave no other trace of
         // a restore than the forgotten boots.
@@ -205,7 +205,7 @@ impl Gossip {
         let is_waiting = self.startup_state() == StartupState::Waiting;
         cx.env.boot.cluster.is_none()
             && cx.env.cluster.has_same_settings(theirs)
-            && ((is_waiting && ready) || (theirs.is_active(cx.me()) && Self::has_lost_disk(cx, theirs)))
+            && ((is_waiting && ready) || (theirs.is_active(cx.me()) && self.has_lost_disk(cx, theirs)))
     }
 
     /// Returns the boot of this store that peers have seen, if this disk is an old copy. It is one if peers know a
@@ -244,15 +244,14 @@ impl Gossip {
     ///
     /// Peers that an earlier release has restored know no stores. But a member has had one if it finds a cluster whose
     /// identity was settled without it.
-    fn has_lost_disk(cx: &Cx, theirs: &Cluster) -> bool {
+    fn has_lost_disk(&self, cx: &Cx, theirs: &Cluster) -> bool {
         let (me, own) = (cx.me(), &cx.env.cluster);
         let has_reported = own.members.get(&me).is_some_and(|own| own.progress.seen > RingVersion::default());
-        let has_just_joined = !own.is_active(me) && own.ring.epoch().0 > 0;
         let has_missed_founding = theirs.is_active(me)
             && theirs.id().is_some()
             && own.id().is_none()
             && !has_reported
-            && !has_just_joined;
+            && !self.has_waited_to_join;
         let other_store = Self::last_boot_of_unknown_store(cx, theirs);
         if cx.has(Flaw::EmptyStoreTakenForFirst) {
             return cx.env.boot.cluster.is_none() && other_store > Some(0);
