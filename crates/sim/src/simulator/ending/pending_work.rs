@@ -35,11 +35,16 @@ fn changes_under_way(agenda: &Agenda, nodes: &Nodes) -> impl Iterator<Item = Str
     agenda.iter().filter_map(|(due_ns, event)| {
         let (what, to) = match event {
             Event::Request { node, .. } => ("a client's request", node),
-            Event::Deliver { to, message, .. } => match message {
+            Event::Deliver { from, to, message, .. } => match message {
                 Message::Forward(_) => ("a forwarded put", to),
                 Message::Replica(ReplicaMessage::Write { .. }) => ("the state of a key", to),
                 Message::Reap(_) => ("a message about tombstones", to),
-                Message::Membership(MembershipMessage::State { .. }) => ("the state of the cluster", to),
+                // A node ignores the state of a former member, which may send it for ever.
+                Message::Membership(MembershipMessage::State { .. })
+                    if !nodes[*to].status().is_some_and(|it| it.cluster().is_gone(from.id())) =>
+                {
+                    ("the state of the cluster", to)
+                }
                 _ => return None,
             },
             _ => return None,
