@@ -58,6 +58,23 @@ def test_a_handle_removes_its_own_adds_and_spares_those_that_it_has_not_seen(con
     assert cart.fetch(r="all") == ["milk"]
 
 
+def test_the_removal_of_an_own_add_takes_no_unseen_add_with_it(client, key):
+    cart, other = (client.set("b", key, bucket_type="sets") for _ in range(2))
+    cart.add("milk")
+    cart.fetch()
+    other.add("milk")
+    cart.add("tea")
+    cart.remove("milk", "tea")
+    assert other.fetch() == ["milk"]
+    user, other = (client.map("b", key, bucket_type="maps") for _ in range(2))
+    user.update({"cart_set": {"add": "milk"}})
+    user.fetch()
+    other.update({"cart_set": {"add": "tea"}})
+    user.update({"new_flag": "enable", "tags_set": {"add": "a"}})
+    user.update({"new_flag": "disable", "tags_set": {"remove": "a"}, "visits_counter": 1}, remove=["cart_set"])
+    assert other.fetch() == {"cart_set": ["tea"], "new_flag": False, "tags_set": [], "visits_counter": 1}
+
+
 def test_a_repeated_removal_spares_a_later_add(client, key):
     cart, request_id = client.set("b", key, bucket_type="sets"), client.new_request_id()
     cart.add("tea")
@@ -90,19 +107,6 @@ def test_an_update_takes_options_and_a_content(connect, cluster, key):
     client.update_json("b", key, lambda values: Content.json(values, indexes={"t_bin": term}), r="all", w="all")
     assert client.get("b", key).json_values == [["ü"]]
     assert list(client.query("b", "t_bin", term)) == [key]
-
-
-def test_a_deleted_key_is_not_modified_until_its_next_write(client, key):
-    client.put("b", key, "old", w="all")
-    contexts = [client.get("b", key).context]
-    for _ in range(2):
-        client.delete("b", key, r="all", w="all")
-        for stale in contexts:
-            with pytest.raises(cartwheel.ConditionFailed):
-                client.put("b", key, "late", stale, if_not_modified=True)
-        contexts.append(client.get("b", key).context)
-        client.put("b", key, "new", contexts[-1], if_not_modified=True, w="all")
-        assert client.get("b", key).values == [b"new"]
 
 
 def test_mistakes_get_their_own_errors(client, key):

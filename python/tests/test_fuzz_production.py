@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import contextvars
 import os
 import pickle
 import queue
@@ -358,8 +359,23 @@ def test_a_visit_can_use_another_service_through_a_blocking_socket(fuzz):
         assert sum(fuzz(asks).visits.values()) > 0
 
 
-def test_a_thread_from_outside_cannot_take_a_visit_to_real_nodes(fuzz, address):
-    client, jobs, (answered, answer) = cartwheel.Client(address), queue.Queue(), os.pipe()
+def test_visits_have_the_context_of_the_test_and_cannot_use_a_closed_loop(fuzz):
+    tenant = contextvars.ContextVar("tenant")
+    tenant.set("shop")
+
+    def go(v):
+        write(v, tenant.get())
+        loop = asyncio.new_event_loop()
+        loop.close()
+        with pytest.raises(RuntimeError, match="closed"):
+            loop.call_soon_threadsafe(print)
+
+    assert fuzz(go).visits["go"] > 0
+
+
+@pytest.mark.parametrize("kind", [queue.Queue, queue.SimpleQueue])
+def test_a_thread_from_outside_cannot_take_a_visit_to_real_nodes(fuzz, address, kind):
+    client, jobs, (answered, answer) = cartwheel.Client(address), kind(), os.pipe()
 
     def work():
         with contextlib.suppress(Exception):
@@ -422,3 +438,8 @@ def test_seeds_run_in_other_processes_but_no_fact_of_the_test_is_lost(fuzz, monk
     facts.clear()
     fuzz(write, check=lambda v: facts.append(v.now), seeds=4)
     assert len(facts) == 5
+
+
+def test_a_check_that_returns_false_fails(fuzz):
+    with pytest.raises(cartwheel.Failure, match="has returned False"):
+        fuzz(write, check=lambda v: False)

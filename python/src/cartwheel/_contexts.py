@@ -13,6 +13,8 @@ ADDS_MAX = 10_000
 Place = tuple[str, ...]
 """The names of the fields from the outermost map inwards, and then the element if the last one is a set."""
 Effect = tuple[Literal["add", "remove"], Place]
+Part = tuple[Any, str | None]
+"""A change and its context. `None` stands for the change that the caller has passed."""
 
 
 class Memory:
@@ -24,15 +26,15 @@ class Memory:
         self.changes = 0
         self.fetched: tuple[int, str | None] = (0, None)
         """The number of changes before the last fetch began, and its context."""
-        self.last_removal: tuple[str, str | None] = ("", None)
-        """The id and the context. With a newer context, a repetition would remove what was added in between."""
+        self.last_removal: tuple[str, list[Part]] = ("", [])
+        """The id and the requests. With a newer context, a repetition would remove what was added in between."""
         self._added_at: dict[Place, int] = {}
         self._forgotten_at = 0
 
-    def context_for(self, removed: Iterable[Place]) -> str | None:
+    def unfetched(self, removed: Iterable[Place]) -> list[Place]:
+        """Returns the places whose removal needs a newer context than that of the last fetch."""
         fetched_at, context = self.fetched
-        is_stale = any(self._added_at.get(place, self._forgotten_at) > fetched_at for place in removed)
-        return None if is_stale else context
+        return [it for it in removed if not context or self._added_at.get(it, self._forgotten_at) > fetched_at]
 
     def record(self, added: Iterable[Place]) -> None:
         self.changes += 1
@@ -57,3 +59,14 @@ def effects(kind: str, change: Any, place: Place = ()) -> Iterator[Effect]:
             for name, inner in what.items():
                 if isinstance(name, str):
                     yield from effects(name.rpartition("_")[2], inner, (*place, name))
+
+
+def removal_of(kind: str, places: Iterable[Place]) -> dict[str, Any]:
+    """Returns the change, in Riak's JSON, that removes only these places."""
+    change: dict[str, Any] = {}
+    for *path, last in places:
+        inner, inner_kind = change, kind
+        for name in path:
+            inner, inner_kind = inner.setdefault("update", {}).setdefault(name, {}), name.rpartition("_")[2]
+        inner.setdefault("remove_all" if inner_kind == "set" else "remove", []).append(last)
+    return change

@@ -6,8 +6,8 @@ from typing import Any, ClassVar
 
 from ._blocking import blocking
 from ._calls import Call, Caller
-from ._contexts import Memory, effects
-from ._errors import Denied, Refused
+from ._contexts import Memory, Part, Place, effects, removal_of
+from ._errors import Denied, Error, Refused
 from ._messages import Request, Response
 from ._objects import homes_of
 from ._requests import (
@@ -82,17 +82,33 @@ class _DataType:
         request = Request("POST", self._path + query, headers)
         request_id = name_write(call, request, request_id)
         places = list(effects(self._kinds[0], change))
-        context = memory.fetched[1] if self._kinds[0] == "map" else None
+        parts: list[Part] = [(None, memory.fetched[1] if self._kinds[0] == "map" else None)]
         if removed := [place for verb, place in places if verb == "remove"]:
-            last_id, context = memory.last_removal
+            last_id, parts = memory.last_removal
             if last_id != request_id:
-                context = memory.context_for(removed) or await self._present_context(call)
-                memory.last_removal = (request_id, context)
-        body = json.dumps({**change, "context": context} if context else change).encode()
+                parts = await self._parts_of_removal(call, memory, removed)
+                memory.last_removal = (request_id, parts)
         try:
-            await call.send(Request(*request[:3], body), "write", written)
+            for number, (part, context) in enumerate(parts):
+                body = json.dumps({**(part or change), "context": context} if context else part or change).encode()
+                name_write(call, request, f"{int(request_id, 16) ^ (1 << 127):032x}" if part else request_id)
+                try:
+                    await call.send(Request(*request[:3], body), "write", written)
+                except Error as error:
+                    error.may_be_done, error.request_id = error.may_be_done or number > 0, request_id
+                    raise
         finally:
             memory.record([place for verb, place in places if verb == "add"])
+
+    async def _parts_of_removal(self, call: Call, memory: Memory, removed: list[Place]) -> list[Part]:
+        """A request has one context, so the handle's own adds get a request of their own if there are other removals."""
+        unfetched, fetched = memory.unfetched(removed), (None, memory.fetched[1])
+        if not unfetched:
+            return [fetched]
+        present = await self._present_context(call)
+        if len(unfetched) == len(removed):
+            return [(None, present)]
+        return [fetched, (removal_of(self._kinds[0], unfetched), present)]
 
     async def _present_context(self, call: Call) -> str | None:
         try:

@@ -26,10 +26,12 @@ OUTSIDER = (
     "a thread that the run has not started uses the client for a visit. Start the thread, or enter the test client of "
     "your framework, in `setup` or in a visit"
 )
-_NO_CONTEXT = "it uses a client in an empty `contextvars.Context`. Use `contextvars.copy_context()`"
+_NO_CONTEXT = "it uses a client in a greenlet or an empty `contextvars.Context`. Use a thread, or `copy_context()`"
 
 _fed_by: "WeakKeyDictionary[object, list[str]]" = WeakKeyDictionary()
 """Has the queues that a visit has put something into, and the real threads that have read such a queue."""
+_fed_unseen: list[list[str]] = []
+"""A visit has fed a `SimpleQueue`. A `get` from before the campaign is not seen, so any thread may have the job."""
 _collectors: set[int] = set()
 
 
@@ -44,6 +46,8 @@ def _connect(run: "Run", real: Real, connection: socket.socket, address: Any) ->
 
 def _put(run: "Run", real: Real, jobs: object, *arguments: Any, **options: Any) -> Any:
     _fed_by[jobs] = run.session.escapes
+    if isinstance(jobs, queue.SimpleQueue):
+        _fed_unseen[:] = [run.session.escapes]
     run.visit.has_queued = not run.visit.children
     return real(jobs, *arguments, **options)
 
@@ -61,6 +65,8 @@ def _taking(real: Real) -> Real:
 def _before_real_request() -> None:
     if HERE.run:
         HERE.run.refuse(_NO_CONTEXT)
+    for unseen in _fed_unseen if threading.current_thread() is not threading.main_thread() else []:
+        _fed_by[threading.current_thread()] = unseen
     if (escapes := _fed_by.get(threading.current_thread())) is not None:
         escapes.append(places.place(places.stack(sys._getframe())))
         raise RuntimeError(OUTSIDER)
@@ -88,6 +94,7 @@ def install(patches: Patches) -> None:
         patches.attribute(queue.SimpleQueue, name, _put)
     patches.set(queue.SimpleQueue, "get", _taking(queue.SimpleQueue.get))
     patches.attribute(warnings, "_warn_unawaited_coroutine", _on_dropped_coroutine)
+    patches.callback(_fed_unseen.clear)
     gc.callbacks.append(_on_collection)
     patches.callback(gc.callbacks.remove, _on_collection)
 

@@ -103,6 +103,7 @@ class Loop(asyncio.BaseEventLoop):
         self._callbacks.add(handle)
 
     def call_soon(self, callback: Any, *arguments: Any, context: Context | None = None) -> Any:  # type: ignore[override]
+        self._check_closed()
         handle = asyncio.Handle(callback, arguments, self, context)
         self._add(handle)
         return handle

@@ -7,7 +7,7 @@ import sys
 import threading
 from collections import Counter
 from collections.abc import Awaitable, Callable
-from contextvars import Context
+from contextvars import copy_context
 from functools import partial
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -54,6 +54,7 @@ class Run:
         self.failed_children: list[tuple[VisitState, FailedChild]] = []
         self._class, self._crashes, self._unwinder = app, session.crashes, Unwinder()
         self._app: App | None = None
+        self._context = copy_context()
         self.visits: dict[int, VisitState] = {}
         self._seeds: Counter[object] = Counter()
         self._idle: dict[int, tuple[SimulatedThread, list[tuple[VisitState, Visit]]]] = {}
@@ -75,7 +76,7 @@ class Run:
             self._app = self._class()
             self._async_methods = {name for name, _ in inspect.getmembers(self._class, inspect.iscoroutinefunction)}
 
-        self.scheduler.start(threading.Thread(name="application"), create)
+        self.scheduler.start(threading.Thread(name="application"), partial(self._context.copy().run, create))
         self.scheduler.pass_turn()
 
     def spawn(self, visit: VisitState, work: Callable[[], object], real: threading.Thread | None = None) -> None:
@@ -106,7 +107,7 @@ class Run:
             jobs.append(job)
             self.scheduler.ready.append(thread)
         else:
-            self.spawn(visit, partial(self._serve, [job]))
+            self.spawn(visit, partial(self._context.copy().run, self._serve, [job]))
 
     def _serve(self, jobs: list[tuple[VisitState, Visit]]) -> None:
         """A client keeps its thread, unless that still unwinds a crash when the next visit begins."""
@@ -130,7 +131,7 @@ class Run:
             self._on_exception(visit, exception)
             return
         if result is not None and inspect.isawaitable(result):
-            context = Context()
+            context = self._context.copy()
             context.run(visit.enter)
             visit.task = context.run(self.loop.create_task, self._await(visit, result))
         else:
@@ -150,6 +151,9 @@ class Run:
         if isinstance(result, GeneratorType | AsyncGeneratorType):
             name = f"{self._class.__name__}.{visit.name}"
             self.scheduler.end(TypeError(f"{name} returns a generator, which would never run; remove its `yield`"))
+        elif result is False and visit.name == "check":
+            place = f"{self._class.__name__}.check"
+            self._end(visit, {"failed": {"place": place, "message": "it has returned False"}})
         # A task that is cancelled before its start drops its coroutines, and that is no mistake.
         elif visit.dropped_coroutine and not visit.has_cancelled_task:
             self._end(visit, {"failed": visit.dropped_coroutine})
