@@ -6,6 +6,7 @@ _default:
 # Check formatting, lints, documentation and licences.
 check:
     ci/check.sh
+    ci/check-workspaces.sh
 
 # Compare the public API with that of the last release. `just api release` makes it the released one.
 api *action:

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Checks formatting, lints, documentation and licences: everything except the tests.
+# Checks formatting, lints, documentation and licences. `ci/check-workspaces.sh` lints what has a build of its own.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -7,16 +7,8 @@ cargo fmt --all --check
 cargo clippy --workspace --all-targets --locked -- -D warnings
 RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked
 
-# The benchmark is a separate workspace with its own compiler flags (bench/.cargo/config.toml).
-(cd bench && cargo fmt --all --check && cargo clippy --workspace --all-targets --locked -- -D warnings)
-# The node under madsim is a separate workspace too.
-(cd madsim && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings)
-
-# So are the fuzz targets. They are only built here, so that they stay usable. The tests run their corpus.
+# The fuzz targets are a separate workspace. They are only built here, so that they stay usable. The tests run their corpus.
 (cd fuzz && cargo fmt --check && cargo clippy --locked --target-dir "${CARGO_TARGET_DIR:-../target}" -- -D warnings)
-
-# The test of this generator fails if the code of a .proto file is out of date.
-(cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
 
 # Each crate must have everything that it needs in its own package.
 cargo package --workspace --no-verify --allow-dirty --no-metadata --quiet

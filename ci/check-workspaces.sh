@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Checks formatting and lints of the workspaces that share no build with the main one.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# The benchmark is a separate workspace with its own compiler flags (bench/.cargo/config.toml).
+(cd bench && cargo fmt --all --check && cargo clippy --workspace --all-targets --locked -- -D warnings)
+# The node under madsim is a separate workspace too.
+(cd madsim && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings)
+
+# The test of this generator fails if the code of a .proto file is out of date.
+(cd ci/protos && cargo fmt --check && cargo clippy --all-targets --locked -- -D warnings && cargo test --quiet --locked)
