@@ -98,9 +98,12 @@ impl Oracle {
         for key in disk.keys().filter(|_| self.outdated_disks.contains(&node)) {
             let kept = disk.read(key).versions().iter().filter(|version| is_kept(key, version.dot.actor));
             let writes = kept.filter_map(|version| snapshot.truth.of_version(version));
-            self.siblings
-                .revived
-                .extend(writes.filter(|write| reaped.is_optional(snapshot.truth, key, *write)));
+            // In a bucket with one value, a tombstone also stands for the writes that its client has not seen.
+            let keeps_one = self.findings.one_value.period(key).is_some();
+            self.siblings.revived.extend(writes.filter(|write| {
+                reaped.is_optional(snapshot.truth, key, *write)
+                    || (keeps_one && reaped.has_reaped_after(key, *write))
+            }));
         }
     }
 

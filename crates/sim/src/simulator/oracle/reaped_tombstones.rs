@@ -28,12 +28,14 @@ struct KeyTombstones {
     partly_reaped: Vec<Siblings>,
     /// The writes that were superseded by tombstones that all nodes have reaped. They must not return.
     superseded: WriteSet,
+    last_reaped: Option<WriteId>,
 }
 
 impl ReapedTombstones {
     pub fn on_reaped(&mut self, snapshot: &ClusterSnapshot<'_>, key: &Key, tombstone: &Siblings) {
         let known = self.keys.entry(key.clone()).or_default();
         known.optional_writes.join(&snapshot.truth.known_in(tombstone));
+        known.last_reaped = known.last_reaped.max(snapshot.truth.of_siblings(tombstone).max());
         if !known.partly_reaped.contains(tombstone) {
             known.partly_reaped.push(tombstone.clone());
         }
@@ -71,6 +73,10 @@ impl ReapedTombstones {
     /// Returns whether gets need not return `write` any more.
     pub fn is_optional(&self, truth: &Truth, key: &Key, write: WriteId) -> bool {
         self.keys.get(key).is_some_and(|known| truth.is_among(write, &known.optional_writes))
+    }
+
+    pub fn has_reaped_after(&self, key: &Key, write: WriteId) -> bool {
+        self.keys.get(key).is_some_and(|known| known.last_reaped > Some(write))
     }
 
     pub fn are_optional(&self, truth: &Truth, key: &Key, state: &Siblings) -> bool {
