@@ -98,8 +98,8 @@ impl HandoffOracle {
         }
     }
 
-    /// Checks that a home may drop a tombstone. An outdated disk counts only once its node serves as a member, because until then
-    /// the node can still detect that the disk is outdated.
+    /// Checks that a home may drop a tombstone. An outdated disk counts only once its node serves as a member and has the home's
+    /// fence, because until then the node can still detect that the disk is outdated.
     pub fn on_reaped(
         snapshot: &ClusterSnapshot<'_>,
         removal: Removal<'_>,
@@ -110,7 +110,12 @@ impl HandoffOracle {
         findings.count(Promise::HandoffSafe, 1);
         let superseded = snapshot.superseded_by(removal.state);
         let has_left = |at| snapshot.status(removal.node).is_some_and(|status| status.cluster().is_gone(at));
-        let serves = |at| snapshot.status(at).is_some_and(|status| status.serves()) && !has_left(at);
+        let fence = |at| snapshot.status(at).map(|status| status.cluster().fence);
+        let serves = |at| {
+            snapshot.status(at).is_some_and(|status| status.serves())
+                && !has_left(at)
+                && fence(at) >= fence(removal.node)
+        };
         let counts = |at: NodeId| at != removal.node && (!outdated_disks.contains(&at) || serves(at));
         for (at, held) in snapshot.copies(removal.key).filter(|(at, _)| counts(*at)) {
             let is_older =
