@@ -87,7 +87,11 @@ impl OverlapOracle {
             .into_iter()
             .flat_map(|ring| ring.write_home_sets(ring.partition(key.token()), n).zip(ring.n_of_sets()));
         let homes = sets
-            .map(|(set, size)| count_homes(set, by) + usize::from(n.saturating_sub(size)))
+            .map(|(set, size)| match count_homes(set, by) {
+                // A new home copies from the old ones, and not from fallbacks.
+                0 => 0,
+                homes => homes + usize::from(n.saturating_sub(size)),
+            })
             .min()
             .unwrap_or(0);
         // A pending get keeps the set of writes that were acknowledged when it began.
