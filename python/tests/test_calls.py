@@ -109,6 +109,19 @@ def test_an_update_takes_options_and_a_content(connect, cluster, key):
     assert list(client.query("b", "t_bin", term)) == [key]
 
 
+def test_a_deleted_key_is_not_modified_until_its_next_write(client, key):
+    client.put("b", key, "old", w="all")
+    contexts = [client.get("b", key).context]
+    for _ in range(2):
+        client.delete("b", key, r="all", w="all")
+        for stale in contexts:
+            with pytest.raises(cartwheel.ConditionFailed):
+                client.put("b", key, "late", stale, if_not_modified=True)
+        contexts.append(client.get("b", key).context)
+        client.put("b", key, "new", contexts[-1], if_not_modified=True, w="all")
+        assert client.get("b", key).values == [b"new"]
+
+
 def test_mistakes_get_their_own_errors(client, key):
     for call in [client.keys, client.props, partial(client.set_props, props={"r": 1})]:
         with pytest.raises(cartwheel.NoSuchType):

@@ -73,6 +73,11 @@ impl Get {
         self
     }
 
+    pub(crate) fn unfilled(mut self) -> Self {
+        self.message.set_fill(Fill::Never);
+        self
+    }
+
     /// Sends the request. Awaiting the request does the same.
     ///
     /// # Errors

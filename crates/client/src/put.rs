@@ -87,8 +87,8 @@ impl Put {
         self
     }
 
-    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers, and a value. If that read had no
-    /// context, the key must still have no value. Like [`if_none_match`](Self::if_none_match), the check is not atomic.
+    /// Writes only if the key still has exactly the versions that the [`context`](Self::context) covers. If that read has found no
+    /// value, the key must still have none. Like [`if_none_match`](Self::if_none_match), the check is not atomic.
     pub fn if_not_modified(mut self) -> Self {
         self.message.if_not_modified = Some(true);
         self
@@ -107,8 +107,15 @@ impl Put {
     /// It fails with [`Error::QuorumUnmet`] or [`Error::TimedOut`] if too few replicas respond, and with [`Error::Condition`]
     /// if a condition does not hold. [`Error::fate`] tells whether the value may have been written.
     pub async fn send(mut self) -> Result<PutResponse, Error> {
-        if !(self.message.if_not_modified() && self.follows_read && self.message.vclock.is_none()) {
+        if !(self.message.if_not_modified() && self.follows_read) {
             return self.write().await;
+        }
+        self.bucket = self.bucket.within(self.timeout);
+        if self.message.vclock.is_some() {
+            match self.clone().write().await {
+                Err(Error::Condition(UnmetCondition::NotFound)) if self.is_still_deleted().await? => {}
+                result => return result,
+            }
         }
         // For a node, "not modified" never holds for a key without a value.
         self.message.if_not_modified = None;
@@ -116,6 +123,15 @@ impl Put {
             Error::Condition(_) => Error::Condition(UnmetCondition::Modified),
             other => other,
         })
+    }
+
+    async fn is_still_deleted(&self) -> Result<bool, Error> {
+        let Some(key) = self.message.key.clone() else { return Ok(false) };
+        match self.bucket.get(key).head().unfilled().await {
+            Ok(found) => Ok(!found.is_found() && found.context.map(|it| it.0) == self.message.vclock),
+            Err(Error::Denied(_)) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 
     async fn write(self) -> Result<PutResponse, Error> {

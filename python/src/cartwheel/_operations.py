@@ -5,7 +5,7 @@ from dataclasses import replace
 from typing import Any, Protocol, TypeVar, cast, overload
 
 from ._calls import Call, Caller
-from ._errors import Denied, QuorumUnmet
+from ._errors import ConditionFailed, Denied, QuorumUnmet
 from ._messages import PING, Request
 from ._objects import Content, Object, Term, header_value, headers_of, object_of
 from ._requests import (
@@ -104,7 +104,14 @@ async def put(
     kind = name_object_write(call, request, request_id)
     if key is None:
         return await call.send(request, kind, created_key)
-    await call.send(request, kind, written)
+    try:
+        await call.send(request, kind, written)
+    except ConditionFailed as error:
+        if error.may_be_done or not (if_not_modified and context and await _is_still_deleted(call, path, context)):
+            raise
+        del headers["X-Riak-If-Not-Modified"]
+        headers["If-None-Match"] = "*"
+        await call.send(request, kind, written)
     return key
 
 
@@ -223,6 +230,15 @@ async def _read_for_delete(call: Call, path: str, options: Options) -> Object:
         if "r" in options:
             raise
         return await _read(call, path, {"fill": "never", **options, "r": 1, "notfound_ok": False})
+
+
+async def _is_still_deleted(call: Call, path: str, context: str) -> bool:
+    """For a node, "not modified" never holds for a deleted key, even with the context of its tombstone."""
+    try:
+        found = await _read(call, path, {"fill": "never"})
+    except Denied:
+        return False
+    return not found.contents and found.context == context
 
 
 async def _update(
