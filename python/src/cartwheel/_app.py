@@ -4,7 +4,6 @@ import gc
 import inspect
 import random
 from collections.abc import Awaitable, Callable, Mapping
-from functools import cached_property
 from typing import Any, ClassVar, Protocol, TypeVar
 
 from ._client import AsyncClient, Client
@@ -22,11 +21,19 @@ class Stage(Protocol):
     def async_twin(self, client: Client) -> AsyncClient: ...
 
 
+class Stream(random.Random):
+    """Keeps the real methods, which are faster, while a simulation patches those of its base class."""
+
+    random, getrandbits = random.Random.random, random.Random.getrandbits
+    gauss_next = None
+
+
 class Visit:
     """One visit of one client."""
 
     def __init__(self, stage: Stage, client: Client, id: int, seed: int) -> None:
         self._stage, self._seed = stage, seed
+        self._random: Stream | None = None
         self.client = client
         """It has the methods of a real client, and its retries."""
         self.id = id
@@ -37,10 +44,16 @@ class Visit:
         """It works like `client`, for async visits."""
         return self._stage.async_twin(self.client)
 
-    @cached_property
+    @property
     def random(self) -> random.Random:
         """The numbers of a visit stay the same when other visits are left out."""
-        return random.Random(self._seed)
+        if self._random is None:
+            self._random = Stream(self._seed)
+        return self._random
+
+    @random.setter
+    def random(self, generator: Any) -> None:
+        self._random = generator
 
     @property
     def now(self) -> float:

@@ -13,12 +13,13 @@ from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from .. import App, AsyncClient, Client, Failure, Refused, Visit
+from .._app import Stream
 from .._world import Simulated
 from . import places
 from .loop import SharedLoop
 from .scheduler import HERE, Line, Scheduler, SimulatedThread, Stopped, ns
 from .unwinding import Unwinder
-from .visits import VISIT, Stream, VisitState, is_mistake, worst_of
+from .visits import VISIT, VisitState, is_mistake, worst_of
 from .world import AsyncWorld, World
 
 if TYPE_CHECKING:

@@ -6,8 +6,6 @@ none, it sends the steps of all, and reads the next line. Only then does simulat
 
 import asyncio
 import math
-import os
-import sys
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator
@@ -60,13 +58,6 @@ def ns(seconds: float) -> int:
     return 0 if seconds < 0 else math.ceil(seconds * 1e9) if seconds < _SECONDS_MAX else _SECONDS_MAX * 10**9
 
 
-def _wake_without_preempting() -> None:
-    """A thread that preempts the one that wakes it finds the GIL taken, and that costs two more context switches."""
-    if sys.platform == "linux":
-        with suppress(OSError):
-            os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
-
-
 class Scheduler:
     def __init__(self, run: "Run", exchange: Callable[[list[Any]], Line]) -> None:
         self._run, self._exchange = run, exchange
@@ -90,7 +81,6 @@ class Scheduler:
 
         def run() -> None:
             del real.run
-            _wake_without_preempting()
             try:
                 real_get(thread.gate)
                 HERE.run, HERE.thread = self._run, thread

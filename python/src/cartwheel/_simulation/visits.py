@@ -9,6 +9,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
+from .._app import Stream
 from .._errors import Error, Siblings
 from .._world import SIMULATED, Simulated
 from . import places
@@ -57,12 +58,6 @@ class VisitState:
 
 
 VISIT: ContextVar[VisitState] = ContextVar("cartwheel visit")
-
-
-class Stream(random.Random):
-    """Keeps the real methods while those of its base class are patched."""
-
-    random, getrandbits = random.Random.random, random.Random.getrandbits
 
 
 def worst_of(exception: BaseException) -> BaseException:
