@@ -101,7 +101,7 @@ impl Puts {
             Some(RequestStatus::Running(op)) => {
                 if let Some(running) = self.running.get_mut(&op) {
                     // A put that has failed for all of its callers no longer asks for votes.
-                    let has_given_up = running.callers.is_empty();
+                    let has_given_up = running.callers.is_empty() && !cx.has(Flaw::PutKeepsOldRing);
                     running.add_caller(cx, op, waiting);
                     if has_given_up {
                         self.begin_anew(cx, op, &[]);
