@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 
-/// So many bytes restart the timeout.
+/// The node restarts the timeout each time a client has sent this many bytes.
 pub(crate) const STEP_BYTES: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
