@@ -1,17 +1,19 @@
 mod http;
 mod pb;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::session::Session;
 use crate::target::Protocol;
 
 /// The generator refuses longer responses.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Request {
+pub enum Request {
     Ping,
     Get {
         key: Bytes,
@@ -35,7 +37,7 @@ pub(crate) enum Request {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Response {
+pub enum Response {
     /// The next write of this record sends `context`.
     Done {
         context: Option<Bytes>,
@@ -46,7 +48,7 @@ pub(crate) enum Response {
 }
 
 impl Response {
-    const DONE: Self = Self::Done { context: None, has_siblings: false };
+    pub const DONE: Self = Self::Done { context: None, has_siblings: false };
 }
 
 #[derive(Clone, Debug)]
@@ -61,23 +63,42 @@ pub(crate) struct Codec {
 }
 
 impl Codec {
-    pub fn encode(&self, request: &Request, out: &mut BytesMut) {
+    pub fn open_session(&self, node: SocketAddr) -> Box<dyn Session> {
+        let codec = self.clone();
         match self.protocol {
-            Protocol::Pb => pb::encode(self, request, out),
-            Protocol::Http => http::encode(self, request, out),
-        }
-    }
-
-    /// Removes the response to `request` from the received bytes and decodes it. It returns `None` if the response is
-    /// not complete yet. After an error, nothing that follows can be decoded either.
-    pub fn decode(&self, request: &Request, incoming: &mut BytesMut) -> Result<Option<Response>, String> {
-        match self.protocol {
-            Protocol::Pb => pb::decode(request, incoming),
-            Protocol::Http => http::decode(request, incoming),
+            Protocol::Pb => Box::new(RiakSession { codec, encode: pb::encode, decode: pb::decode }),
+            Protocol::Http => Box::new(RiakSession { codec, encode: http::encode, decode: http::decode }),
+            Protocol::Custom(factory) => factory(node, &self.bucket),
         }
     }
 
     fn timeout_ms(&self) -> u32 {
         u32::try_from(self.timeout.as_millis()).unwrap_or(u32::MAX)
+    }
+}
+
+/// In both of Riak's protocols, a node sends nothing but responses, in the order of the requests.
+struct RiakSession {
+    codec: Codec,
+    encode: fn(&Codec, &Request, &mut BytesMut),
+    decode: fn(&Request, &mut BytesMut) -> Result<Option<Response>, String>,
+}
+
+impl Session for RiakSession {
+    fn send(&mut self, request: &Request, outgoing: &mut BytesMut) {
+        (self.encode)(&self.codec, request, outgoing);
+    }
+
+    fn receive(
+        &mut self,
+        oldest: Option<&Request>,
+        incoming: &mut BytesMut,
+        _: &mut BytesMut,
+    ) -> Result<Option<Response>, String> {
+        match oldest {
+            Some(request) => (self.decode)(request, incoming),
+            None if incoming.is_empty() => Ok(None),
+            None => Err("an answer that nobody asked for".to_owned()),
+        }
     }
 }

@@ -9,6 +9,7 @@ use mio::{Interest, Registry, Token};
 
 use crate::codec::{Codec, Request, Response};
 use crate::operation::Operation;
+use crate::session::Session;
 
 #[derive(Debug)]
 pub(crate) struct SentRequest {
@@ -20,6 +21,7 @@ pub(crate) struct SentRequest {
 /// The node answers requests in the order in which it received them.
 pub(crate) struct Connection {
     stream: TcpStream,
+    session: Box<dyn Session>,
     is_open: bool,
     incoming: BytesMut,
     outgoing: BytesMut,
@@ -28,11 +30,17 @@ pub(crate) struct Connection {
 
 impl Connection {
     /// The connection is established only when [`finish_connect`](Self::finish_connect) returns `true`.
-    pub fn connect(address: SocketAddr, registry: &Registry, token: Token) -> io::Result<Self> {
+    pub fn connect(
+        address: SocketAddr,
+        codec: &Codec,
+        registry: &Registry,
+        token: Token,
+    ) -> io::Result<Self> {
         let mut stream = TcpStream::connect(address)?;
         registry.register(&mut stream, token, Interest::READABLE | Interest::WRITABLE)?;
         Ok(Self {
             stream,
+            session: codec.open_session(address),
             is_open: false,
             incoming: BytesMut::new(),
             outgoing: BytesMut::new(),
@@ -53,8 +61,8 @@ impl Connection {
         Ok(true)
     }
 
-    pub fn push_request(&mut self, codec: &Codec, sent: SentRequest) {
-        codec.encode(&sent.request, &mut self.outgoing);
+    pub fn push_request(&mut self, sent: SentRequest) {
+        self.session.send(&sent.request, &mut self.outgoing);
         self.unanswered.push_back(sent);
     }
 
@@ -85,12 +93,9 @@ impl Connection {
         }
     }
 
-    pub fn next_response(&mut self, codec: &Codec) -> Result<Option<(SentRequest, Response)>, String> {
-        let Some(first) = self.unanswered.front() else {
-            let is_empty = self.incoming.is_empty();
-            return if is_empty { Ok(None) } else { Err("an answer that nobody asked for".to_owned()) };
-        };
-        let response = codec.decode(&first.request, &mut self.incoming)?;
+    pub fn next_response(&mut self) -> Result<Option<(SentRequest, Response)>, String> {
+        let oldest = self.unanswered.front().map(|sent| &sent.request);
+        let response = self.session.receive(oldest, &mut self.incoming, &mut self.outgoing)?;
         Ok(response.and_then(|response| Some((self.unanswered.pop_front()?, response))))
     }
 

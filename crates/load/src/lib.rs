@@ -5,7 +5,7 @@
 //! `docs/operate/benchmarks.md`.
 //!
 //! Each thread has its own connections and an event loop (`worker`). It takes due times from a `schedule::Schedule` that all threads share. An
-//! `operation::RequestGenerator` creates the requests, a `codec::Codec` encodes them, and a `tally::Tally` counts the results. The thread
+//! `operation::RequestGenerator` creates the requests, a [`Session`] encodes them, and a `tally::Tally` counts the results. The thread
 //! that has started the others measures the CPU time of the servers.
 
 mod alarm;
@@ -23,6 +23,7 @@ mod records;
 mod report;
 mod schedule;
 mod servers;
+mod session;
 mod tally;
 mod target;
 mod values;
@@ -33,12 +34,14 @@ mod workload;
 use bench::Bench;
 
 pub use cartwheel_plot::Figure;
+pub use codec::{Request, Response};
 pub use comparison::{Comparison, Ratio};
 pub use error::Error;
 pub use keys::Popularity;
 pub use plan::Plan;
 pub use report::{KindReport, Latency, LoadReport, Report, ServerReport};
 pub use schedule::Loop;
+pub use session::{Session, SessionFactory};
 pub use target::{Protocol, Target};
 pub use values::Sizes;
 pub use watch::{Event, EventHandler};

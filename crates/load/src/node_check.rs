@@ -28,15 +28,16 @@ fn ping(address: SocketAddr, codec: &Codec) -> Result<(), Box<dyn std::error::Er
     let began = Instant::now();
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
     let (mut outgoing, mut incoming) = (BytesMut::new(), BytesMut::new());
-    codec.encode(&Request::Ping, &mut outgoing);
-    stream.write_all(&outgoing)?;
+    let mut session = codec.open_session(address);
+    session.send(&Request::Ping, &mut outgoing);
     let mut buffer = [0; 4_096];
     loop {
-        match codec.decode(&Request::Ping, &mut incoming)? {
+        match session.receive(Some(&Request::Ping), &mut incoming, &mut outgoing)? {
             Some(Response::Refused(why)) => return Err(why.into()),
             Some(_) => return Ok(()),
             None => {}
         }
+        stream.write_all(&outgoing.split())?;
         let left = TIMEOUT.checked_sub(began.elapsed()).filter(|left| !left.is_zero());
         stream.set_read_timeout(Some(left.ok_or("no answer in time")?))?;
         match stream.read(&mut buffer)? {

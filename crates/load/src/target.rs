@@ -2,14 +2,17 @@ use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::str::FromStr;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+use crate::session::SessionFactory;
+
+#[derive(Clone, Copy, Debug)]
 pub enum Protocol {
     Pb,
     Http,
+    Custom(SessionFactory),
 }
 
 /// The nodes of a cluster. The text form is `pb://HOST:PORT,HOST:PORT` or `http://HOST:PORT`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Target {
     pub protocol: Protocol,
     pub addresses: Vec<SocketAddr>,
@@ -17,6 +20,16 @@ pub struct Target {
 }
 
 impl Target {
+    /// Describes a cluster that speaks another protocol. Reports call the protocol `scheme`.
+    pub fn custom(scheme: &str, addresses: Vec<SocketAddr>, factory: SessionFactory) -> Self {
+        let nodes: Vec<_> = addresses.iter().map(ToString::to_string).collect();
+        Self {
+            protocol: Protocol::Custom(factory),
+            addresses,
+            text: format!("{scheme}://{}", nodes.join(",")),
+        }
+    }
+
     /// Returns the first node, as the user has written it.
     pub(crate) fn host(&self) -> &str {
         let nodes = self.text.split_once("://").map_or("", |(_, nodes)| nodes);
@@ -56,13 +69,14 @@ mod tests {
     #[test]
     fn a_target_has_a_protocol_and_nodes() {
         let target: Target = "pb://127.0.0.1:1,[::1]:2".parse().expect("a target");
-        assert_eq!(target.protocol, Protocol::Pb);
+        assert!(matches!(target.protocol, Protocol::Pb));
         assert_eq!(target.host(), "127.0.0.1:1");
         assert_eq!(
             target.addresses.iter().map(ToString::to_string).collect::<Vec<_>>(),
             ["127.0.0.1:1", "[::1]:2"]
         );
-        assert_eq!("http://127.0.0.1:1/".parse::<Target>().expect("a target").protocol, Protocol::Http);
+        let target: Target = "http://127.0.0.1:1/".parse().expect("a target");
+        assert!(matches!(target.protocol, Protocol::Http));
     }
 
     #[test]

@@ -126,7 +126,8 @@ impl<'a> Worker<'a> {
             let client = &mut self.clients[index];
             match &client.connection {
                 None if now >= client.reconnect_at && !self.context.schedule.is_over(now) => {
-                    match Connection::connect(self.nodes[client.node], self.poll.registry(), Token(index)) {
+                    let node = self.nodes[client.node];
+                    match Connection::connect(node, self.context.codec, self.poll.registry(), Token(index)) {
                         Ok(connection) => client.connection = Some(connection),
                         Err(error) => self.cannot_connect(index, &error),
                     }
@@ -173,7 +174,7 @@ impl<'a> Worker<'a> {
 
     fn send(&mut self, client: usize, sent: SentRequest) {
         if let Some(connection) = &mut self.clients[client].connection {
-            connection.push_request(self.context.codec, sent);
+            connection.push_request(sent);
         }
     }
 
@@ -198,7 +199,7 @@ impl<'a> Worker<'a> {
         }
         loop {
             let Some(connection) = &mut self.clients[client].connection else { return };
-            match connection.next_response(self.context.codec) {
+            match connection.next_response() {
                 Ok(Some((sent, response))) => self.on_response(client, sent, &response, now),
                 Ok(None) => break,
                 Err(error) => return self.fail_connection(client, &error),
