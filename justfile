@@ -37,9 +37,13 @@ madsim *options:
 bench *options:
     cd bench && cargo run --release --locked -- {{options}}
 
-# Compare three nodes with a bare replicator under the same load (docs/operate/benchmarks.md). The options go to `cartwheel bench`.
+# Compare three nodes with a bare replicator, and with `--etcd` also with etcd (docs/operate/benchmarks.md). Other options go to `cartwheel bench`.
 bench-cluster *options:
     bench/cluster.sh {{options}}
+
+# Print what large values, expiry, the simulator and puts cost, as ratios beside their goals (docs/operate/benchmarks.md).
+bench-costs *options:
+    python3 -B bench/costs {{options}}
 
 # Compare the latency while data moves with that of a cluster at rest (docs/operate/performance.md).
 bench-background seconds="40":

@@ -1,7 +1,19 @@
 #!/usr/bin/env bash
-# Checks that the simulator benchmark works. CI does not judge the speed.
+# Checks that the benchmarks work. CI does not judge the speed. It needs etcd or micromamba, and a binary from `cargo build --release`.
 set -euo pipefail
-cd "$(dirname "$0")/../bench"
+cd "$(dirname "$0")/.."
+CARTWHEEL=$(realpath "${CARTWHEEL:-${CARGO_TARGET_DIR:-target}/release/cartwheel}")
 
+cd bench
 cargo test --workspace --quiet --locked
-cargo run --quiet --locked -- --quick --json >/dev/null
+cargo build --workspace --quiet --locked
+target=$(realpath "${CARGO_TARGET_DIR:-../target/madsim}")
+"$target/debug/cartwheel-bench" --quick --json >/dev/null
+
+if ! command -v "${ETCD:-etcd}" >/dev/null && command -v micromamba >/dev/null; then
+  export ETCD=$target/etcd/bin/etcd
+  [ -x "$ETCD" ] || micromamba create -y -q -p "$target/etcd" -c conda-forge etcd >/dev/null
+fi
+export CARTWHEEL REPLICATOR=$target/debug/cartwheel-replicator LOAD_FOR_ETCD=$target/debug/cartwheel-etcd-bench
+./cluster.sh --etcd --duration 500ms --warmup 100ms --rounds 1 --records 100 --clients 6 --timeout 1m >/dev/null
+python3 -B costs --quick --baseline "$CARTWHEEL" >/dev/null

@@ -1,0 +1,49 @@
+"""Sends HTTP requests on several connections at a time."""
+
+import json
+from collections.abc import Sequence
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
+
+from programs import BenchmarkError
+
+# A slow machine must not make a request fail.
+TIMEOUT_SECONDS = 120
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    body: object = None
+
+
+class Clients:
+    def __init__(self, ports: list[int]) -> None:
+        self.connections = [HTTPConnection("127.0.0.1", port, timeout=2 * TIMEOUT_SECONDS) for port in ports]
+
+    def send(self, requests: Sequence[Request]) -> list[bytes]:
+        """Sends a request on each connection, waits for all responses, and repeats that. Returns the bodies."""
+        bodies = []
+        try:
+            for first in range(0, len(requests), len(self.connections)):
+                batch = list(zip(self.connections, requests[first:], strict=False))
+                for connection, request in batch:
+                    body = None if request.body is None else json.dumps(request.body).encode()
+                    connection.request(request.method, request.path, body, {"Content-Type": "application/json"})
+                bodies += [read_body(connection, request) for connection, request in batch]
+        except (OSError, HTTPException) as error:
+            raise BenchmarkError(f"a node does not answer: {error!r}") from error
+        return bodies
+
+    def close(self) -> None:
+        for connection in self.connections:
+            connection.close()
+
+
+def read_body(connection: HTTPConnection, request: Request) -> bytes:
+    response = connection.getresponse()
+    body = response.read()
+    if response.status >= 300:
+        raise BenchmarkError(f"{request.method} {request.path}: {response.status} {body[:200]!r}")
+    return body

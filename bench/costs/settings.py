@@ -1,0 +1,79 @@
+"""Says which binaries a run measures, and how much work it gives them."""
+
+from dataclasses import dataclass
+from pathlib import Path
+
+
+@dataclass(frozen=True)
+class Scale:
+    # The first size is the small one, with which the others are compared.
+    set_sizes: tuple[int, ...]
+    map_sizes: tuple[int, ...]
+    expiry_counts: tuple[int, ...]
+    node_counts: tuple[int, ...]
+    changes: int
+    # Slow changes end after this time, even if there were fewer of them.
+    change_seconds_max: float
+    # Nodes are at rest if they have used little CPU time for this long.
+    rest_seconds: float
+    ttl_seconds_min: int
+    swarm_rounds: int
+    seeds_per_round: int
+    put_seconds: int
+    cluster_pairs: int
+    rounds_per_pair: int
+    small_keys: int
+    large_sets: int
+    large_set_size: int
+
+
+FULL = Scale(
+    set_sizes=(10, 10_000, 100_000),
+    map_sizes=(10, 10_000),
+    expiry_counts=(10_000, 100_000),
+    node_counts=(100, 1_000),
+    changes=2_000,
+    change_seconds_max=20,
+    rest_seconds=2,
+    ttl_seconds_min=4,
+    swarm_rounds=6,
+    seeds_per_round=50,
+    put_seconds=10,
+    cluster_pairs=4,
+    rounds_per_pair=10,
+    small_keys=480,
+    large_sets=1_000,
+    large_set_size=10_000,
+)
+
+QUICK = Scale(
+    set_sizes=(10, 1_000),
+    map_sizes=(10, 100),
+    expiry_counts=(100, 1_000),
+    node_counts=(100, 100),
+    changes=20,
+    change_seconds_max=2,
+    rest_seconds=0.2,
+    ttl_seconds_min=2,
+    swarm_rounds=2,
+    seeds_per_round=2,
+    put_seconds=1,
+    cluster_pairs=1,
+    rounds_per_pair=2,
+    small_keys=24,
+    large_sets=6,
+    large_set_size=1_000,
+)
+
+
+@dataclass(frozen=True)
+class Settings:
+    binary: Path
+    baseline: Path | None
+    port: int
+    scale: Scale
+
+    @property
+    def second_port(self) -> int:
+        """Returns the first port of a cluster that runs beside the one at `port`."""
+        return self.port + 102
