@@ -3,11 +3,14 @@
 //! The small files are written anew at once. Tables are repaired when the store is opened, so the scrub names them, and then
 //! lets the store fail. A read that meets damage begins a scrub too: the store serves its other keys while that finds the table.
 
+mod position;
+
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use cartwheel_core::storage::StorageCompletion;
 
+use self::position::Position;
 use crate::boot::BootFile;
 use crate::cluster_file;
 use crate::database::EngineError;
@@ -22,6 +25,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const PAUSE_FACTOR: u32 = 4;
 /// After a pause of this length, a scrub moves the journal into tables. So no write lies for long where nothing checks it.
 const JOURNAL_PAUSE: Duration = Duration::from_mins(10);
+/// A scrub saves its position this often, and when the store is closed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ScrubSettings {
@@ -121,10 +126,12 @@ impl State {
 
 /// Runs until the store is closed, or has to be opened again. `boot` is what the boot file must contain.
 pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
-    let mut idle_since = Instant::now();
+    let (mut idle_since, mut position) = (Instant::now(), Position::read(engine.path()));
     loop {
         let state = *lock(&engine.scrub.state);
-        let pause = state.pause(engine.db.store_bytes()).unwrap_or(Duration::MAX);
+        // A scrub that a restart has interrupted has had its long pause already.
+        let bytes = if position.is_some() { 0 } else { engine.db.store_bytes() };
+        let pause = state.pause(bytes).unwrap_or(Duration::MAX);
         let remaining = pause.saturating_sub(idle_since.elapsed());
         if state.is_closing || engine.is_fenced() {
             return;
@@ -133,7 +140,7 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
             continue;
         }
         let empties_journal = !state.has_met_damage && (state.is_requested || pause >= JOURNAL_PAUSE);
-        let Some(damaged) = scrub_once(engine, boot, empties_journal) else { continue };
+        let Some(damaged) = scrub_once(engine, boot, empties_journal, position.take()) else { continue };
         if !damaged.is_empty() || state.has_met_damage {
             engine.db.mark_suspect(&damaged);
             engine.fail_for_damage();
@@ -146,8 +153,13 @@ pub fn run(engine: &Engine, boot: &BootFile, completions: &Completions) {
     }
 }
 
-/// Returns the names of the damaged tables, or `None` if the scrub was interrupted.
-fn scrub_once(engine: &Engine, boot: &BootFile, empties_journal: bool) -> Option<Vec<String>> {
+/// Returns the names of the damaged tables, or `None` if the scrub was interrupted. It begins at `from`, unless it is requested.
+fn scrub_once(
+    engine: &Engine,
+    boot: &BootFile,
+    empties_journal: bool,
+    from: Option<Position>,
+) -> Option<Vec<String>> {
     let scrub = &engine.scrub;
     let state = scrub.change(|state| {
         let before = *state;
@@ -161,10 +173,22 @@ fn scrub_once(engine: &Engine, boot: &BootFile, empties_journal: bool) -> Option
     if let Err(error) = restore_small_files(engine, boot) {
         tracing::error!(%error, "a damaged file cannot be written anew");
     }
-    let (tables, bytes) = engine.db.tables();
-    scrub.change(|state| state.progress.bytes = bytes);
+    let tables = position::remaining(engine.db.tables(), from.filter(|_| !state.is_requested));
+    scrub.change(|state| state.progress.bytes = tables.iter().map(|(.., bytes)| bytes).sum());
     let (mut damaged, mut step_began, mut goes_on) = (Vec::new(), Instant::now(), true);
-    for (keyspace, table) in tables {
+    let mut saved_at = Instant::now();
+    // The position stays before a damaged table, so that a scrub finds it again after a restart.
+    let save = |position: Position, damaged: &[String]| {
+        if damaged.is_empty() {
+            position.write(engine.path());
+        }
+    };
+    for (keyspace, table, _) in tables {
+        let position = Position::of(keyspace, table);
+        if saved_at.elapsed() >= SAVE_INTERVAL {
+            save(position, &damaged);
+            saved_at = Instant::now();
+        }
         let checked = engine.db.check_table(keyspace, table, |bytes| {
             scrub.change(|state| state.progress.bytes_read += bytes);
             // Somebody waits for a requested scrub, so that takes half of the disk's time.
@@ -178,7 +202,10 @@ fn scrub_once(engine: &Engine, boot: &BootFile, empties_journal: bool) -> Option
             goes_on
         });
         match checked {
-            _ if !goes_on => return None,
+            _ if !goes_on => {
+                save(position, &damaged);
+                return None;
+            }
             Err(error) if error.is_damage() => {
                 tracing::error!(%error, "the scrub has found damage");
                 damaged.push(keyspace.table_name(table));
@@ -190,6 +217,7 @@ fn scrub_once(engine: &Engine, boot: &BootFile, empties_journal: bool) -> Option
             Ok(()) => {}
         }
     }
+    Position::remove(engine.path());
     Some(damaged)
 }
 
@@ -219,3 +247,6 @@ fn restore_small_files(engine: &Engine, boot: &BootFile) -> Result<(), Box<dyn s
     }
     engine.db.restore_small_files(count).map_err(Into::into)
 }
+
+#[cfg(test)]
+mod tests;

@@ -62,16 +62,15 @@ impl Database {
         self.shared.empty_journal()
     }
 
-    /// Returns the keyspace and the number of each table, and the size of all.
-    pub fn tables(&self) -> (Vec<(Keyspace, u64)>, u64) {
-        let (mut tables, mut bytes) = (Vec::new(), 0);
+    /// Returns the keyspace, the number and the size of each table.
+    pub fn tables(&self) -> Vec<(Keyspace, u64, u64)> {
+        let mut tables = Vec::new();
         for keyspace in KEYSPACES {
             for table in self.shared.trees[keyspace as usize].current_version().iter_tables() {
-                tables.push((keyspace, table.id()));
-                bytes += fs::metadata(&*table.path).map_or(0, |file| file.len());
+                tables.push((keyspace, table.id(), fs::metadata(&*table.path).map_or(0, |file| file.len())));
             }
         }
-        (tables, bytes)
+        tables
     }
 
     /// Compares a table with its checksum, unless a merge has replaced it. `goes_on` gets the number of bytes of each step.

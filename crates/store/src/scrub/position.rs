@@ -1,0 +1,49 @@
+//! Remembers in the file `engine/scrub` how far a scrub has come, so that it goes on after a restart. Without a readable file,
+//! the scrub begins anew.
+
+use std::cmp::Reverse;
+use std::fs;
+use std::path::Path;
+
+use crate::database::Keyspace;
+use crate::state_file::StateFile;
+
+const FILE: &str = "scrub";
+
+/// The next table to check. A scrub goes through the positions downwards, so tables that are written meanwhile do not prolong it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    keyspace: u64,
+    table: u64,
+}
+
+impl Position {
+    pub fn of(keyspace: Keyspace, table: u64) -> Self {
+        Self { keyspace: keyspace as u64, table }
+    }
+
+    pub fn read(engine: &Path) -> Option<Self> {
+        let file = StateFile::read(&engine.join(FILE)).ok()??;
+        Some(Self { keyspace: file.number("keyspace").ok()?, table: file.number("table").ok()? })
+    }
+
+    pub fn write(self, engine: &Path) {
+        let fields = [("keyspace", self.keyspace.to_string()), ("table", self.table.to_string())];
+        if let Err(error) = StateFile::write(&engine.join(FILE), "The scrub goes on at this table.", &fields)
+        {
+            tracing::warn!(%error, "after a restart, the scrub will read some tables again");
+        }
+    }
+
+    pub fn remove(engine: &Path) {
+        // A short scrub has written no file.
+        drop(fs::remove_file(engine.join(FILE)));
+    }
+}
+
+/// Returns the tables that a scrub checks if it begins at `from`, in its order. Each has a keyspace, a number and a size.
+pub fn remaining(mut tables: Vec<(Keyspace, u64, u64)>, from: Option<Position>) -> Vec<(Keyspace, u64, u64)> {
+    tables.retain(|(keyspace, table, _)| from.is_none_or(|from| Position::of(*keyspace, *table) <= from));
+    tables.sort_by_key(|(keyspace, table, _)| Reverse(Position::of(*keyspace, *table)));
+    tables
+}
