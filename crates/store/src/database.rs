@@ -23,6 +23,7 @@ mod pacing;
 mod reclaim;
 mod removals;
 mod snapshot;
+mod sweep;
 mod tables;
 
 use std::fs;
@@ -45,6 +46,7 @@ use self::pacing::Slack;
 use self::removals::{Header, Removal, Removals};
 use self::snapshot::View;
 pub use self::snapshot::{Entries, Snapshot, end_of_prefix};
+use self::sweep::Sweeps;
 pub use self::tables::KeyRange;
 use self::tables::{TableSpan, Tables, add_tables};
 use crate::disk_space::{AllowedUpdates, DiskSpace};
@@ -96,6 +98,7 @@ struct DatabaseState {
     pruning: Mutex<()>,
     view: RwLock<View>,
     snapshots: Arc<ActiveSnapshots>,
+    sweeps: Sweeps,
     disk_space: DiskSpace,
     /// A limit for the memory of a generation, so that tests with little data have tables.
     memory_max: AtomicU64,
@@ -174,6 +177,7 @@ impl Database {
             pruning: Mutex::default(),
             view: RwLock::new(View { generations: vec![Arc::new(recent)], tables }),
             snapshots: Arc::default(),
+            sweeps: Sweeps::default(),
             disk_space: DiskSpace::new(path.to_owned()),
             memory_max: AtomicU64::new(u64::MAX),
             tasks: Tasks::default(),
@@ -230,12 +234,14 @@ impl Database {
         let mut journal = lock(&self.shared.journal);
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
+        let noted = self.shared.sweeps.note(batch.changes());
         let active = self.shared.active();
         let mut maps = active.write();
         let before = maps.bytes;
         maps.apply(sequence, batch.into_changes(), self.shared.snapshots.latest());
         let added = maps.bytes.saturating_sub(before);
         drop(maps);
+        drop(noted);
         drop(journal);
         self.shared.slow_down(added as u64);
         Ok(())

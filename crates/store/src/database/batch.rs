@@ -63,6 +63,10 @@ impl Batch {
         self.changes.is_empty()
     }
 
+    pub fn changes(&self) -> &[Change] {
+        &self.changes
+    }
+
     pub fn bytes(&self) -> usize {
         self.bytes
     }

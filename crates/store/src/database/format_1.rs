@@ -86,6 +86,7 @@ fn numbers(files: &Caches, from: &Path, scratch: &Path) -> Result<BTreeMap<u64, 
     let names = files.open(scratch).and_then(|names| {
         let names =
             Tables::of(&names).range((Bound::Included(b"n".to_vec()), Bound::Excluded(b"o".to_vec())));
+        let names = names.filter_map(|write| write.map(|(key, name)| Some((key, name?))).transpose());
         Ok(names.collect::<lsm_tree::Result<Vec<_>>>()?)
     });
     fs::remove_dir_all(scratch)?;

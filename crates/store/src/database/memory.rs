@@ -16,7 +16,7 @@ use crate::yielding::yielding;
 const ENTRY_BYTES: usize = 128;
 
 /// A key and its value. `None`: the key was removed.
-pub type RecentWrite = (Slice, Option<Slice>);
+pub type Write = (Slice, Option<Slice>);
 
 /// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
 /// segments are deleted together.
@@ -136,7 +136,7 @@ impl Maps {
         range: &KeyRange,
         sequence: u64,
         entries_max: usize,
-    ) -> Vec<RecentWrite> {
+    ) -> Vec<Write> {
         if is_empty(range) {
             return Vec::new();
         }

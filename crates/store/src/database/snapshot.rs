@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use lsm_tree::Slice;
 
-use super::memory::{ActiveSnapshots, Generation, MapKey, RecentWrite};
+use super::memory::{ActiveSnapshots, Generation, MapKey, Write};
 use super::tables::{KeyRange, Tables};
 use super::{EngineError, KEYSPACES, Keyspace};
 
@@ -67,13 +67,17 @@ impl Snapshot {
 
     /// Returns the entries of a range, in the order of their keys.
     pub fn range(&self, keyspace: Keyspace, range: KeyRange) -> Entries {
+        Entries(self.writes(keyspace, range))
+    }
+
+    /// Unlike [`range`](Self::range), this includes the removed keys that no merge has dropped yet.
+    pub(super) fn writes(&self, keyspace: Keyspace, range: KeyRange) -> Writes {
         let recent = self.0.view.generations.iter().map(|generation| {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
-        let tables =
-            tables.map(|entry| entry.map(|(key, value)| (key, Some(value))).map_err(EngineError::from));
-        Entries { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
+        let tables = tables.map(|write| write.map_err(EngineError::from));
+        Writes { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
     }
 
     pub fn prefix(&self, keyspace: Keyspace, prefix: &[u8]) -> Entries {
@@ -95,44 +99,50 @@ pub fn end_of_prefix(prefix: &[u8]) -> Bound<Vec<u8>> {
 }
 
 /// This iterator ends after an error.
-pub struct Entries {
-    /// The generations and the tables, newest first. If several have the same key, the first one is valid.
-    sources: Vec<Source>,
-    _snapshot: Snapshot,
-}
-
-type Source = Peekable<Box<dyn Iterator<Item = Result<RecentWrite, EngineError>> + Send>>;
-
-fn source(writes: impl Iterator<Item = Result<RecentWrite, EngineError>> + Send + 'static) -> Source {
-    let writes: Box<dyn Iterator<Item = _> + Send> = Box::new(writes);
-    writes.peekable()
-}
+pub struct Entries(Writes);
 
 impl Iterator for Entries {
     type Item = Result<(Slice, Slice), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            // An error has no key, and so comes first. For equal keys, `min_by` returns the newest source.
-            let heads = self.sources.iter_mut().enumerate().filter_map(|(at, source)| {
-                let next = source.peek()?;
-                Some((at, next.as_ref().ok().map(|(key, _)| key)))
-            });
-            let (newest, _) = heads.min_by(|(_, a), (_, b)| a.cmp(b))?;
-            let (key, value) = match self.sources[newest].next()? {
-                Ok(write) => write,
-                Err(error) => {
-                    self.sources.clear();
-                    return Some(Err(error));
+        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?))).transpose())
+    }
+}
+
+/// This iterator ends after an error.
+pub(super) struct Writes {
+    /// The generations and the tables, newest first. If several have the same key, the first one is valid.
+    sources: Vec<Source>,
+    _snapshot: Snapshot,
+}
+
+type Source = Peekable<Box<dyn Iterator<Item = Result<Write, EngineError>> + Send>>;
+
+fn source(writes: impl Iterator<Item = Result<Write, EngineError>> + Send + 'static) -> Source {
+    let writes: Box<dyn Iterator<Item = _> + Send> = Box::new(writes);
+    writes.peekable()
+}
+
+impl Iterator for Writes {
+    type Item = Result<Write, EngineError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        // An error has no key, and so comes first. For equal keys, `min_by` returns the newest source.
+        let heads = self.sources.iter_mut().enumerate().filter_map(|(at, source)| {
+            let next = source.peek()?;
+            Some((at, next.as_ref().ok().map(|(key, _)| key)))
+        });
+        let (newest, _) = heads.min_by(|(_, a), (_, b)| a.cmp(b))?;
+        let write = self.sources[newest].next()?;
+        match &write {
+            Ok((key, _)) => {
+                for older in &mut self.sources[newest + 1..] {
+                    older.next_if(|next| next.as_ref().is_ok_and(|(other, _)| other == key));
                 }
-            };
-            for older in &mut self.sources[newest + 1..] {
-                older.next_if(|next| next.as_ref().is_ok_and(|(other, _)| *other == key));
             }
-            if let Some(value) = value {
-                return Some(Ok((key, value)));
-            }
+            Err(_) => self.sources.clear(),
         }
+        Some(write)
     }
 }
 
@@ -142,7 +152,7 @@ fn read_in_chunks(
     keyspace: Keyspace,
     sequence: u64,
     range: KeyRange,
-) -> impl Iterator<Item = RecentWrite> {
+) -> impl Iterator<Item = Write> {
     let mut remaining = Some((range, CHUNK_MIN));
     let next_chunk = move || {
         let (range, chunk_max) = remaining.take()?;

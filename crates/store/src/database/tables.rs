@@ -12,6 +12,8 @@ use lsm_tree::config::{
     BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PinningPolicy,
     RestartIntervalPolicy,
 };
+use lsm_tree::merge::Merger;
+use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom::Builder as BloomFilter;
 use lsm_tree::{
     AbstractTree, AnyTree, Cache, Checksum, CompressionType, Config, DescriptorTable, InternalValue, SeqNo,
@@ -20,7 +22,7 @@ use lsm_tree::{
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 use super::EngineError;
-use super::memory::is_empty;
+use super::memory::{Write, is_empty};
 use super::pacing::{PacedMerges, Pacer, Slack};
 use crate::file_system::{DIRECT_IO, is_unreadable, replace, sync_directory};
 use crate::sync::lock;
@@ -38,7 +40,7 @@ pub const DROP_OLD_VERSIONS: SeqNo = SeqNo::MAX >> 1;
 
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-pub type TableEntries = Box<dyn Iterator<Item = lsm_tree::Result<(Slice, Slice)>> + Send>;
+pub type TableWrites = Box<dyn Iterator<Item = lsm_tree::Result<Write>> + Send>;
 
 type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 
@@ -303,7 +305,7 @@ fn check_file(
 pub struct Tables {
     // The type of a version is private to `lsm-tree`, so only a closure can hold it.
     get: Box<Lookup>,
-    range: Box<dyn Fn(KeyRange) -> TableEntries + Send + Sync>,
+    range: Box<dyn Fn(KeyRange) -> TableWrites + Send + Sync>,
     /// The number of flushes whose tables are not merged yet.
     pub runs: usize,
     pub bytes: u64,
@@ -312,6 +314,7 @@ pub struct Tables {
 impl Tables {
     pub fn of(tree: &Tree) -> Self {
         let version = tree.current_version();
+        let runs: Vec<_> = version.iter_levels().flat_map(|level| level.iter()).cloned().collect();
         let get = move |key: &[u8]| {
             let hash = BloomFilter::get_hash(key);
             let runs = version.iter_levels().flat_map(|level| level.iter());
@@ -322,10 +325,19 @@ impl Tables {
             }
             Ok(None)
         };
-        let version = tree.get_version_history_lock().latest_version();
-        let range = move |range: KeyRange| -> TableEntries {
-            let entries = Tree::create_internal_range(version.clone(), &range, SeqNo::MAX, None);
-            Box::new(entries.map(|entry| entry.map(|entry| (entry.key.user_key, entry.value))))
+        // The ranges of `lsm-tree` hide removed keys, and step over any number of them in one call.
+        let range = move |(from, to): KeyRange| -> TableWrites {
+            let range = (from.map(Slice::from), to.map(Slice::from));
+            let readers = runs.iter().filter_map(|run| {
+                let (first, last) = run.range_overlap_indexes::<Slice, _>(&range)?;
+                let (run, range) = (Arc::clone(run), range.clone());
+                Some((first..=last).flat_map(move |table| run[table].range(range.clone())))
+            });
+            let write = |InternalValue { key, value }| {
+                let value = (!key.is_tombstone()).then_some(value);
+                (key.user_key, value)
+            };
+            Box::new(MvccStream::new(Merger::new(readers.collect())).map(move |found| found.map(write)))
         };
         Self {
             get: Box::new(get),
@@ -345,7 +357,8 @@ impl Tables {
         Ok(found.map(|found| (found.key.seqno, (!found.key.is_tombstone()).then_some(found.value))))
     }
 
-    pub fn range(&self, range: KeyRange) -> TableEntries {
+    /// Returns the last write of each key in `range`, even if it has removed the key.
+    pub fn range(&self, range: KeyRange) -> TableWrites {
         match within_key_limit(range) {
             range if is_empty(&range) => Box::new(std::iter::empty()),
             range => (self.range)(range),

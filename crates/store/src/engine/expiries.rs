@@ -31,8 +31,8 @@ impl Engine {
     pub fn scan_expired(&self, now: WallTime, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let due = (Bound::Included(PREFIX.to_vec()), end_of_prefix(&[PREFIX, &now.0.to_be_bytes()].concat()));
-        let snapshot = self.db.snapshot();
-        let records = snapshot.range(Keyspace::Index, due).map(|entry| {
+        let (snapshot, entries) = self.db.sweep(Keyspace::Index, due);
+        let records = entries.map(|entry| {
             let (entry, _) = entry?;
             let Some(disk_key) = record_of_entry(&entry) else { return Ok(None) };
             Ok(snapshot

@@ -88,9 +88,9 @@ impl Engine {
             None => Bound::Included(prefix.to_vec()),
         };
         // The index and the records come from one snapshot, so that each hint has its record.
-        let snapshot = self.db.snapshot();
+        let (snapshot, entries) = self.db.sweep(Keyspace::Hints, (from, end_of_prefix(&prefix)));
         let (mut hints, mut bytes) = (Vec::new(), 0);
-        for entry in yielding(snapshot.range(Keyspace::Hints, (from, end_of_prefix(&prefix)))) {
+        for entry in yielding(entries) {
             let (hint, _) = entry.map_err(|error| self.read_failed(&error))?;
             let has_room = hints.len() < limit as usize && bytes < HINT_PAGE_BYTES_MAX;
             let Some(disk_key) = hint.strip_prefix(&prefix).filter(|_| has_room) else { break };
@@ -112,7 +112,7 @@ impl Engine {
     ) -> Result<Page, StorageError> {
         let (from, to) = self.disk_range(partition)?;
         let from = after.map_or(from, |key| Bound::Excluded(encode_key(key).to_vec()));
-        let records = self.db.snapshot().range(Keyspace::Records, (from, to));
+        let (_, records) = self.db.sweep(Keyspace::Records, (from, to));
         let records = records.map(|entry| entry.map(|(disk_key, encoded)| decode_stored(&disk_key, encoded)));
         self.page(records, limit, |record| record.hints.is_empty())
     }
@@ -121,8 +121,8 @@ impl Engine {
     pub fn scan_tombstones(&self, after: Option<&Key>, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(encode_key(key).to_vec()));
-        let snapshot = self.db.snapshot();
-        let records = snapshot.range(Keyspace::Tombstones, (from, Bound::Unbounded)).map(|entry| {
+        let (snapshot, entries) = self.db.sweep(Keyspace::Tombstones, (from, Bound::Unbounded));
+        let records = entries.map(|entry| {
             let (disk_key, _) = entry?;
             Ok(snapshot
                 .get(Keyspace::Records, &disk_key)?
