@@ -118,6 +118,7 @@ impl Committer {
     ) -> (Vec<QueuedUpdate>, Vec<StorageCompletion>) {
         self.pending.extend(queue.try_iter().flatten());
         let expected = self.pending.len().min(BATCH_UPDATES_MAX);
+        batch.reserve(expected);
         let (mut updates, mut applied, mut bytes) =
             (Vec::with_capacity(expected), Vec::with_capacity(expected), 0);
         while updates.len() < BATCH_UPDATES_MAX && bytes < BATCH_BYTES_MAX as u64 {

@@ -25,6 +25,7 @@ mod removals;
 mod snapshot;
 mod sweep;
 mod tables;
+mod token_filter;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -41,7 +42,7 @@ pub use self::error::EngineError;
 use self::files::Directory;
 pub use self::gaps::{ALL_TOKENS, Gaps, Tokens, contains, token_of};
 pub use self::inspection::DiskUsage;
-use self::memory::{ActiveSnapshots, Generation};
+use self::memory::{ActiveSnapshots, Garbage, Generation};
 use self::pacing::Slack;
 use self::removals::{Header, Removal, Removals};
 use self::snapshot::View;
@@ -49,6 +50,7 @@ pub use self::snapshot::{Entries, Snapshot, end_of_prefix};
 use self::sweep::Sweeps;
 pub use self::tables::KeyRange;
 use self::tables::{TableSpan, Tables, add_tables};
+use self::token_filter::TokenFilter;
 use crate::disk_space::{AllowedUpdates, DiskSpace};
 use crate::file_system::{copy_file, sync_directory};
 use crate::sync::lock;
@@ -83,6 +85,8 @@ pub struct Database {
     shared: Arc<DatabaseState>,
     /// The number of damaged files that were replaced when the database was opened.
     pub repairs: u64,
+    /// Each commit adds its records. The owner adds the earlier ones.
+    pub token_filter: TokenFilter,
     _upkeep: BackgroundThreads,
 }
 
@@ -98,6 +102,7 @@ struct DatabaseState {
     pruning: Mutex<()>,
     view: RwLock<View>,
     snapshots: Arc<ActiveSnapshots>,
+    garbage: Mutex<Option<Garbage>>,
     sweeps: Sweeps,
     disk_space: DiskSpace,
     /// A limit for the memory of a generation, so that tests with little data have tables.
@@ -177,6 +182,7 @@ impl Database {
             pruning: Mutex::default(),
             view: RwLock::new(View { generations: vec![Arc::new(recent)], tables }),
             snapshots: Arc::default(),
+            garbage: Mutex::default(),
             sweeps: Sweeps::default(),
             disk_space: DiskSpace::new(path.to_owned()),
             memory_max: AtomicU64::new(u64::MAX),
@@ -184,7 +190,7 @@ impl Database {
             slack,
         });
         let upkeep = BackgroundThreads::start(&shared)?;
-        Ok(Self { shared, repairs: 0, _upkeep: upkeep })
+        Ok(Self { shared, repairs: 0, token_filter: TokenFilter::default(), _upkeep: upkeep })
     }
 
     pub fn path(&self) -> &Path {
@@ -234,6 +240,8 @@ impl Database {
         let mut journal = lock(&self.shared.journal);
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
+        let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
+        records.for_each(|change| self.token_filter.add(&change.key));
         let noted = self.shared.sweeps.note(batch.changes());
         let active = self.shared.active();
         let mut maps = active.write();
@@ -243,6 +251,7 @@ impl Database {
         drop(maps);
         drop(noted);
         drop(journal);
+        lock(&self.shared.garbage).iter_mut().for_each(|garbage| garbage.free(added));
         self.shared.slow_down(added as u64);
         Ok(())
     }
@@ -309,8 +318,7 @@ impl Database {
             self.shared.removals.entries().filter(|it| gaps::contains(tokens, gaps::token_of(&it.key)));
         let uncovered = removals.map(|Removal { sequence, key }| {
             let view = self.shared.view().clone();
-            let recent =
-                view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, key.clone()));
+            let recent = view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, &key));
             let latest = match recent {
                 None => view.tables[Keyspace::Records as usize].latest(&key)?,
                 recent => recent,
@@ -326,6 +334,9 @@ impl Database {
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
+        if keyspace == Keyspace::Records && self.token_filter.excludes(key) {
+            return Ok(None);
+        }
         let view = self.shared.view();
         if let Some(found) = view.recent(keyspace, key, u64::MAX) {
             return Ok(found);

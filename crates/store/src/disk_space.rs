@@ -18,6 +18,9 @@ use crate::sync::lock;
 /// On a full disk, some space becomes free for a moment many times a second. So the log reports the end of a shortage
 /// only after this time.
 const SHORTAGE_END_DELAY: Duration = Duration::from_secs(10);
+/// A check that has found this many bytes more than the store needs is valid for [`AMPLE_SPAN`].
+const AMPLE_BYTES: u64 = 1 << 30;
+const AMPLE_SPAN: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AllowedUpdates {
@@ -33,13 +36,21 @@ pub struct DiskSpace {
     reserve: AtomicU64,
     /// The size of the disk, as of the last check of its free space.
     disk_bytes: AtomicU64,
+    /// The time of the last check before an update, and the free bytes that it has found.
+    last_check: Mutex<Option<(Instant, u64)>>,
     shortage: Mutex<Shortage>,
 }
 
 impl DiskSpace {
     pub fn new(dir: PathBuf) -> Self {
         let disk_bytes = AtomicU64::new(measure(&dir).map_or(u64::MAX, |disk| disk.total));
-        Self { dir, reserve: AtomicU64::new(0), disk_bytes, shortage: Mutex::default() }
+        Self {
+            dir,
+            reserve: AtomicU64::new(0),
+            disk_bytes,
+            last_check: Mutex::default(),
+            shortage: Mutex::default(),
+        }
     }
 
     pub fn keep_free(&self, bytes: u64) {
@@ -69,15 +80,21 @@ impl DiskSpace {
     /// that it already has. If the operating system does not report the free space, all updates are allowed, and a
     /// write to a full disk fails.
     pub fn allowed_updates(&self, pending_bytes: u64) -> AllowedUpdates {
-        let reserve = self.reserve();
+        let (reserve, now) = (self.reserve(), Instant::now());
+        let needed = reserve.saturating_add(pending_bytes);
+        let is_ample = |(at, free)| now - at < AMPLE_SPAN && free > needed.saturating_add(AMPLE_BYTES);
+        if lock(&self.last_check).is_some_and(is_ample) {
+            return AllowedUpdates::Everything;
+        }
         let Some(DiskUsage { total, free }) = measure(&self.dir) else { return AllowedUpdates::Everything };
+        *lock(&self.last_check) = Some((now, free));
         self.disk_bytes.store(total, Ordering::Relaxed);
         if reserve == 0 {
             return AllowedUpdates::Everything;
         }
-        let is_short = free < reserve.saturating_add(pending_bytes);
+        let is_short = free < needed;
         let dir = self.dir.display();
-        match lock(&self.shortage).note(is_short, Instant::now()) {
+        match lock(&self.shortage).note(is_short, now) {
             Some(true) => {
                 tracing::error!(%dir, free, reserve, owed = pending_bytes, "the disk is full: writes are refused, and go to other nodes");
             }

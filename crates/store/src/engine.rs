@@ -39,6 +39,7 @@ use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
 use cartwheel_wire::{decode_key, encode_key, key_fits};
+use indexmap::IndexMap;
 use lsm_tree::Slice;
 
 use crate::cluster_file;
@@ -123,7 +124,7 @@ impl RecordChange {
 }
 
 /// The records of a batch, by their disk keys.
-pub type RecordChanges = BTreeMap<Bytes, RecordChange>;
+pub type RecordChanges = IndexMap<Bytes, RecordChange>;
 
 pub fn directory(dir: &Path) -> PathBuf {
     dir.join("engine")

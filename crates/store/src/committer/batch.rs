@@ -1,10 +1,9 @@
-use std::collections::btree_map::Entry;
-
 use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::replica::{Change, Record, Update, UpdateError};
 use cartwheel_core::storage::StorageError;
 use cartwheel_wire::encode_key;
+use indexmap::map::Entry;
 
 use crate::database::EngineError;
 use crate::engine::{Engine, RecordChange, RecordChanges};
@@ -53,6 +52,10 @@ impl<'a> Batch<'a> {
             self.record_bytes += bytes(record);
         }
         Ok(Ok(change))
+    }
+
+    pub fn reserve(&mut self, records: usize) {
+        self.records.reserve(records);
     }
 
     pub fn contains(&self, key: &Key) -> bool {

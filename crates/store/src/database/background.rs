@@ -20,7 +20,7 @@ use cartwheel_journal::Journal;
 use lsm_tree::{AbstractTree, Slice};
 
 use super::files::Directory;
-use super::memory::Generation;
+use super::memory::{Garbage, Generation};
 use super::tables::{TableSpan, Tables, add_tables};
 use super::{DatabaseState, EngineError, KEYSPACES, Keyspace};
 use crate::sync::lock;
@@ -287,7 +287,8 @@ impl DatabaseState {
 
     fn freeze_with(&self, journal: &mut Journal<Directory>) -> Result<(), EngineError> {
         let through = journal.rotate()?;
-        self.view_mut().generations.insert(0, Arc::new(Generation::after(journal.last_sequence())));
+        let next = Arc::new(self.active().successor(journal.last_sequence()));
+        self.view_mut().generations.insert(0, next);
         self.tasks.change(|state| state.frozen.push_back(through));
         Ok(())
     }
@@ -416,7 +417,9 @@ impl DatabaseState {
             // While a long merge is running, many flushes can add tables. The next merge needs space for all of them.
             self.update_merge_bytes();
             // If a reader still has the generation, that reader frees it.
-            Arc::into_inner(oldest).into_iter().for_each(Generation::free);
+            let garbage = Arc::into_inner(oldest).map(Generation::into_garbage);
+            let earlier = std::mem::replace(&mut *lock(&self.garbage), garbage);
+            earlier.into_iter().for_each(Garbage::free_all);
         }
         match lock(&self.journal).retire(through) {
             // The next flush deletes the segments.
@@ -427,8 +430,7 @@ impl DatabaseState {
 
     fn flush_keyspace(&self, generation: &Generation, keyspace: Keyspace) -> Result<(), EngineError> {
         let (tree, maps) = (&self.trees[keyspace as usize], generation.read());
-        let newest = maps.entries(keyspace).map(|(_, sequence, _)| sequence).max();
-        if newest <= tree.get_highest_persisted_seqno() {
+        if maps.last_change(keyspace) <= tree.get_highest_persisted_seqno() {
             // Either there is nothing to flush, or this keyspace was flushed before the flush of another one failed.
             return Ok(());
         }

@@ -1,19 +1,25 @@
 //! Keeps the writes that are not in tables yet.
 
+mod map;
+
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::iter;
 use std::ops::Bound;
 use std::sync::{Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use indexmap::map::Entry;
 use lsm_tree::Slice;
 
+use self::map::Map;
 use super::batch::Change;
 use super::{KEYSPACES, KeyRange, Keyspace};
 use crate::sync::lock;
-use crate::yielding::yielding;
+use crate::yielding::{Turns, yielding};
 
 /// The approximate memory of an entry, without the bytes of its key and value.
 const ENTRY_BYTES: usize = 128;
+/// A scan sorts this many keys at a time, and then lets the writer in.
+const SORT_STEP: usize = 256;
 
 /// A key and its value. `None`: the key was removed.
 pub type Write = (Slice, Option<Slice>);
@@ -25,29 +31,11 @@ pub struct Generation(RwLock<Maps>);
 
 #[derive(Default)]
 pub struct Maps {
-    keyspaces: [BTreeMap<MapKey, Versions>; KEYSPACES.len()],
+    keyspaces: [Map<Versions>; KEYSPACES.len()],
     /// The approximate memory of all entries.
     pub bytes: usize,
     /// The sequence number of the last batch.
     pub sequence: u64,
-}
-
-/// Sorts in the same order as the bytes of the key.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub struct MapKey {
-    /// The first eight bytes as a number. It decides most comparisons, so that the map rarely has to read the whole
-    /// key.
-    prefix: u64,
-    bytes: Slice,
-}
-
-impl From<Slice> for MapKey {
-    fn from(bytes: Slice) -> Self {
-        let mut first = [0; 8];
-        let length = bytes.len().min(first.len());
-        first[..length].copy_from_slice(&bytes[..length]);
-        Self { prefix: u64::from_be_bytes(first), bytes }
-    }
 }
 
 /// The values of a key. Earlier values are kept only while a snapshot may need them.
@@ -69,15 +57,30 @@ impl Version {
 }
 
 impl Generation {
-    /// Creates an empty generation, for the writes after the batch `sequence`.
-    pub fn after(sequence: u64) -> Self {
-        Self(RwLock::new(Maps { sequence, ..Maps::default() }))
+    /// Creates an empty generation, for the writes after the batch `sequence`. It has room for as many keys as this one.
+    pub fn successor(&self, sequence: u64) -> Self {
+        let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
+        Self(RwLock::new(Maps { keyspaces, bytes: 0, sequence }))
     }
 
-    /// Offers the core to other threads in between, because a full generation takes dozens of milliseconds to free.
-    pub fn free(self) {
+    pub fn into_garbage(self) -> Garbage {
         let maps = self.0.into_inner().unwrap_or_else(PoisonError::into_inner);
-        yielding(maps.keyspaces.into_iter().flatten()).for_each(drop);
+        let mut entries = maps.keyspaces.map(Map::into_entries);
+        // Each round takes one entry of each keyspace, because the writes have allocated them side by side.
+        let free_round = move || {
+            let entries = entries.iter_mut().filter_map(Iterator::next);
+            entries.map(|(key, versions)| key.len() + versions.latest.bytes()).reduce(usize::saturating_add)
+        };
+        Garbage(Box::new(iter::from_fn(free_round).fuse()))
+    }
+
+    /// Sorts the keys that `keyspace` has now in `range`. Each step offers the core to other threads.
+    pub fn sort(&self, keyspace: Keyspace, range: &KeyRange) {
+        let Some(count) = self.read().keyspaces[keyspace as usize].keys_to_sort(range) else { return };
+        let mut turns = Turns::default();
+        while self.read().keyspaces[keyspace as usize].sort(SORT_STEP) < count {
+            turns.yield_if_due();
+        }
     }
 
     pub fn read(&self) -> RwLockReadGuard<'_, Maps> {
@@ -87,6 +90,25 @@ impl Generation {
 
     pub fn write(&self) -> RwLockWriteGuard<'_, Maps> {
         self.0.write().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The memory of a generation that is in the tables. The writer frees as much of it as it allocates, so the allocator uses the
+/// same pages again. Otherwise it would return them to the operating system, and each new page would cost a fault.
+pub struct Garbage(Box<dyn Iterator<Item = usize> + Send>);
+
+impl Garbage {
+    /// Offers the core to other threads in between, because a full generation takes dozens of milliseconds to free.
+    pub fn free_all(self) {
+        yielding(self.0).for_each(drop);
+    }
+
+    pub fn free(&mut self, mut bytes: usize) {
+        while bytes > 0
+            && let Some(freed) = self.0.next()
+        {
+            bytes = bytes.saturating_sub(freed);
+        }
     }
 }
 
@@ -103,7 +125,7 @@ impl Maps {
             let version = Version { sequence, value };
             // The keys of a batch share their memory, so a key takes space even if the map already has it.
             self.bytes += key.len() + version.bytes();
-            match self.keyspaces[keyspace as usize].entry(key.into()) {
+            match self.keyspaces[keyspace as usize].entry(key) {
                 Entry::Vacant(entry) => drop(entry.insert(Versions { latest: version, earlier: Vec::new() })),
                 Entry::Occupied(mut entry) => self.bytes -= entry.get_mut().replace(version, last_snapshot),
             }
@@ -113,23 +135,29 @@ impl Maps {
 
     /// Returns the value that a key had after the batch `sequence`. The outer `None` means that this generation had not
     /// changed the key by then.
-    pub fn as_of(&self, keyspace: Keyspace, key: &MapKey, sequence: u64) -> Option<&Option<Slice>> {
+    pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<Slice>> {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
 
     /// Returns the last change of a key, with the sequence number of its batch.
-    pub fn latest(&self, keyspace: Keyspace, key: Slice) -> Option<(u64, Option<Slice>)> {
-        let Version { sequence, value } = &self.keyspaces[keyspace as usize].get(&key.into())?.latest;
+    pub fn latest(&self, keyspace: Keyspace, key: &[u8]) -> Option<(u64, Option<Slice>)> {
+        let Version { sequence, value } = &self.keyspaces[keyspace as usize].get(key)?.latest;
         Some((*sequence, value.clone()))
     }
 
     /// Returns all entries of a keyspace in order, with the sequence numbers of their batches.
     pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = (&Slice, u64, &Option<Slice>)> {
-        let map = &self.keyspaces[keyspace as usize];
-        map.iter().map(|(key, versions)| (&key.bytes, versions.latest.sequence, &versions.latest.value))
+        let entries = self.keyspaces[keyspace as usize].sorted();
+        entries.map(|(key, Versions { latest, .. })| (key, latest.sequence, &latest.value))
     }
 
-    /// Returns the first entries of a range, as of the batch `sequence`, and at most `entries_max`.
+    /// Returns the last batch that has changed a keyspace.
+    pub fn last_change(&self, keyspace: Keyspace) -> Option<u64> {
+        self.keyspaces[keyspace as usize].values().map(|versions| versions.latest.sequence).max()
+    }
+
+    /// Returns the first entries of a range, as of the batch `sequence`, and at most `entries_max`. The generation must
+    /// have been [sorted](Generation::sort) after that batch.
     pub fn range(
         &self,
         keyspace: Keyspace,
@@ -140,10 +168,8 @@ impl Maps {
         if is_empty(range) {
             return Vec::new();
         }
-        let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| MapKey::from(Slice::from(key)));
-        let entries = self.keyspaces[keyspace as usize].range((bound(&range.0), bound(&range.1)));
-        let visible = entries.filter_map(|(key, it)| Some((key.bytes.clone(), it.as_of(sequence)?.clone())));
-        visible.take(entries_max).collect()
+        let visible = |key: &Slice, it: &Versions| Some((key.clone(), it.as_of(sequence)?.clone()));
+        self.keyspaces[keyspace as usize].range(range, entries_max, visible)
     }
 }
 
@@ -174,7 +200,7 @@ impl Versions {
     }
 
     fn as_of(&self, sequence: u64) -> Option<&Option<Slice>> {
-        let mut versions = std::iter::once(&self.latest).chain(&self.earlier);
+        let mut versions = iter::once(&self.latest).chain(&self.earlier);
         versions.find(|version| version.sequence <= sequence).map(|version| &version.value)
     }
 }
@@ -201,5 +227,47 @@ impl ActiveSnapshots {
     /// Returns the newest sequence number that any snapshot sees.
     pub fn latest(&self) -> Option<u64> {
         lock(&self.0).last_key_value().map(|(sequence, _)| *sequence)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a generation whose keys were written in descending order, each with `value`.
+    fn generation(keys: u16, value: &Slice) -> Generation {
+        let generation = Generation::default();
+        let change = |key: u16| Change {
+            keyspace: Keyspace::Index,
+            key: key.to_be_bytes().into(),
+            value: Some(value.clone()),
+        };
+        generation.write().apply(1, (1..=keys).rev().map(change), None);
+        generation
+    }
+
+    #[test]
+    fn keys_are_sorted_only_for_a_scan_that_reaches_them() {
+        let generation = generation(1_000, &Slice::empty());
+        let sorted_for = |end: Bound<Vec<u8>>| {
+            generation.sort(Keyspace::Index, &(Bound::Unbounded, end));
+            generation.read().keyspaces[Keyspace::Index as usize].sort(0)
+        };
+        assert_eq!(sorted_for(Bound::Excluded(vec![0, 0, 9])), 0);
+        assert_eq!(sorted_for(Bound::Included(vec![0, 1])), 1_000);
+        let found = generation.read().range(Keyspace::Index, &(Bound::Unbounded, Bound::Unbounded), 1, 2_000);
+        assert!(
+            found.iter().map(|(key, _)| key).eq(generation.read().entries(Keyspace::Index).map(|it| it.0))
+        );
+        assert!(found.is_sorted());
+    }
+
+    #[test]
+    fn garbage_is_freed_as_far_as_new_writes_need() {
+        let generation = generation(100, &Slice::from([7; 1_000]));
+        let bytes = generation.read().bytes;
+        let mut garbage = generation.into_garbage();
+        garbage.free(bytes / 4);
+        assert_eq!(garbage.0.count(), 75);
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use lsm_tree::Slice;
 
-use super::memory::{ActiveSnapshots, Generation, MapKey, Write};
+use super::memory::{ActiveSnapshots, Generation, Write};
 use super::tables::{KeyRange, Tables};
 use super::{EngineError, KEYSPACES, Keyspace};
 
@@ -25,10 +25,9 @@ impl View {
     /// Returns the value that a key had in memory after the batch `sequence`. The outer `None` means that the value is
     /// that of the tables.
     pub fn recent(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<Option<Slice>> {
-        let key = MapKey::from(Slice::from(key));
         self.generations
             .iter()
-            .find_map(|generation| generation.read().as_of(keyspace, &key, sequence).cloned())
+            .find_map(|generation| generation.read().as_of(keyspace, key, sequence).cloned())
     }
 }
 
@@ -153,6 +152,7 @@ fn read_in_chunks(
     sequence: u64,
     range: KeyRange,
 ) -> impl Iterator<Item = Write> {
+    generation.sort(keyspace, &range);
     let mut remaining = Some((range, CHUNK_MIN));
     let next_chunk = move || {
         let (range, chunk_max) = remaining.take()?;

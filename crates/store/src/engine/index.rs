@@ -12,7 +12,6 @@
 //! A new index has no entries of damaged records. Such a record is indexed as soon as it is rebuilt. Entries that an
 //! existing index still has for it are removed then.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -58,40 +57,43 @@ impl Indexing {
         [&[FORMAT][..], &self.version.to_be_bytes(), &commits.to_be_bytes()].concat()
     }
 
-    /// Returns the index entries of `key` as disk keys with their values.
-    pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> BTreeMap<Bytes, Bytes> {
-        let Some(record @ Record { siblings, .. }) = record else { return BTreeMap::new() };
+    /// Returns the index entries of `key` as disk keys with their values, in order.
+    pub(super) fn entries(self, key: &Key, record: Option<&Record>) -> Vec<(Bytes, Bytes)> {
+        let Some(record @ Record { siblings, .. }) = record else { return Vec::new() };
         let latest = siblings.visible(Policy::OneValue);
-        let mut entries: BTreeMap<Bytes, Visibility> = BTreeMap::new();
+        let mut entries = Vec::with_capacity(siblings.versions().len());
         for version in siblings.versions() {
             let is_latest = latest.versions().iter().any(|latest| latest.dot == version.dot);
             let own = Visibility { of_any: version.expiry, of_latest: is_latest.then_some(version.expiry) };
-            for entry in self.disk_keys(key, &version.value) {
-                let all = entries.entry(entry).or_insert(own);
+            entries.extend(self.disk_keys(key, &version.value).map(|entry| (entry, own)));
+        }
+        entries.sort_by(|(one, _), (other, _)| one.cmp(other));
+        entries.dedup_by(|(entry, own), (first, all)| {
+            let is_repeated = entry == first;
+            if is_repeated {
                 (all.of_any, all.of_latest) = (all.of_any.max(own.of_any), all.of_latest.or(own.of_latest));
             }
-        }
+            is_repeated
+        });
         let of_listings = entries.into_iter().map(|(entry, visibility)| (entry, visibility.encode()));
-        of_listings.chain(expiry_entry(key, record).map(|entry| (entry, Bytes::new()))).collect()
+        expiry_entry(key, record).map(|entry| (entry, Bytes::new())).into_iter().chain(of_listings).collect()
     }
 
     /// Returns the disk keys of all index entries of a value of `key`. Entries that are too long for a disk key are logged and
     /// left out. Client APIs refuse such entries.
-    fn disk_keys(self, key: &Key, value: &Value) -> BTreeSet<Bytes> {
+    fn disk_keys(self, key: &Key, value: &Value) -> impl Iterator<Item = Bytes> {
         let terms = match value {
             Value::Data(data) => (self.indexer)(data),
-            Value::DataType(_) => Vec::new(),
-            Value::Tombstone => return BTreeSet::new(),
+            Value::DataType(_) | Value::Tombstone => Vec::new(),
         };
-        let mut entries: BTreeSet<Bytes> = [encode_index_key(key, b"", b"")].into();
-        for (field, term) in terms {
+        let of_key = (!matches!(value, Value::Tombstone)).then(|| encode_index_key(key, b"", b""));
+        of_key.into_iter().chain(terms.into_iter().filter_map(move |(field, term)| {
             if field.is_empty() || !index_key_fits(key, &field, &term) {
                 tracing::error!(%key, bytes = term.len(), "left out an index entry that is too long");
-                continue;
+                return None;
             }
-            entries.insert(encode_index_key(key, &field, &term));
-        }
-        entries
+            Some(encode_index_key(key, &field, &term))
+        }))
     }
 }
 
@@ -107,10 +109,12 @@ impl Engine {
             return;
         }
         let [before, now] = [before, now].map(|record| self.indexing.entries(key, record.as_ref()));
-        for entry in before.keys().filter(|entry| !now.contains_key(*entry)) {
-            batch.remove(Keyspace::Index, entry.clone());
+        for (entry, _) in &before {
+            if now.binary_search_by_key(&entry, |(entry, _)| entry).is_err() {
+                batch.remove(Keyspace::Index, entry.clone());
+            }
         }
-        for (entry, value) in now.into_iter().filter(|(entry, value)| before.get(entry) != Some(value)) {
+        for (entry, value) in now.into_iter().filter(|entry| before.binary_search(entry).is_err()) {
             batch.insert(Keyspace::Index, entry, value);
         }
     }

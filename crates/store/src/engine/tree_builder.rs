@@ -1,5 +1,5 @@
 //! Builds the [hash trees](crate::trees) of the stored records, a few records at a time, so that the worker can execute
-//! requests in between.
+//! requests in between. On its way, the builder fills the database's filter of tokens.
 
 use std::time::{Duration, Instant};
 
@@ -49,10 +49,14 @@ impl TreeBuilder {
         };
         let Some(entry) = remaining.next() else {
             trees.complete(partition);
+            if trees.missing() == 0 {
+                engine.db.token_filter.complete();
+            }
             return Ok(true);
         };
         let (disk_key, encoded) = entry.map_err(|error| engine.read_failed(&error))?;
         self.records += 1;
+        engine.db.token_filter.add(&disk_key);
         // A damaged record is left out, as if it did not exist, so that peers send their versions of it.
         let stored = decode_stored(&disk_key, encoded);
         if stored.is_none_or(|(key, record)| trees.add(&key, &record.siblings)) {

@@ -27,7 +27,12 @@ fn create_database_that_merges() -> (TempDir, Database) {
     let threads = vec![thread::spawn(move || flusher.flush_all())];
     (
         dir,
-        Database { _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads }, shared, repairs: 0 },
+        Database {
+            _upkeep: BackgroundThreads { shared: Arc::clone(&shared), threads },
+            shared,
+            repairs: 0,
+            token_filter: crate::database::TokenFilter::default(),
+        },
     )
 }
 

@@ -1,6 +1,7 @@
 use std::thread;
 
 use cartwheel_core::anti_entropy::{TreeHash, TreeNode};
+use cartwheel_wire::encode_key;
 use tempfile::TempDir;
 
 use super::*;
@@ -99,4 +100,24 @@ fn a_commit_right_after_the_snapshot_is_in_the_tree() {
     trees.discard(partition);
     assert!(!TreeBuilder::default().step(engine, usize::MAX).expect("readable"));
     assert_eq!(root, hashes());
+}
+
+#[test]
+fn the_records_of_an_earlier_start_are_found_while_the_filter_of_tokens_is_filled_and_afterwards() {
+    let dir = TempDir::new_in("/dev/shm").or_else(|_| TempDir::new()).expect("a directory");
+    let opened = Store::open(dir.path(), &identity()).expect("a fresh directory");
+    (0..10).for_each(|n| commit(&opened.engine, &key(n), Some(&record(n))));
+    opened.engine.db.flush();
+    (10..20).for_each(|n| commit(&opened.engine, &key(n), Some(&record(n))));
+    drop(opened);
+    let engine = Store::open(dir.path(), &identity()).expect("opened").engine;
+    engine.create_trees(PARTITIONS);
+    let is_found = |n| matches!(engine.db.get(Keyspace::Records, &encode_key(&key(n))), Ok(Some(_)));
+    let mut builder = TreeBuilder::default();
+    while builder.step(&engine, 1).expect("readable") {
+        assert!((0..20).all(is_found));
+    }
+    assert!(engine.db.token_filter.excludes(&encode_key(&key(20))));
+    commit(&engine, &key(20), Some(&record(20)));
+    assert!((0..=20).all(is_found));
 }
