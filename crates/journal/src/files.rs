@@ -4,6 +4,8 @@ use core::ops::Range;
 
 use thiserror::Error;
 
+use crate::format::{PAGE_BYTES, padded};
+
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FileError {
     /// The disk is full. Part of the operation may have been done.
@@ -25,6 +27,11 @@ pub trait Files {
 
     /// Creates the file if it does not exist, and fills a gap before the offset `at` with zeros.
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError>;
+
+    /// Writes one page that has zeros between `head` and `tail`.
+    fn write_page(&mut self, name: &str, at: u64, head: &[u8], tail: &[u8]) -> Result<(), FileError> {
+        self.write(name, at, &padded::<PAGE_BYTES>(head, tail))
+    }
 
     /// Makes the content and the size of a file durable. After an error, any part of the file may be missing on the disk, and another sync
     /// may succeed without writing anything. So the journal never uses the file again.

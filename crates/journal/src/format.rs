@@ -1,5 +1,6 @@
 use alloc::vec::Vec;
 
+use crate::files::{FileError, Files};
 use crate::read::DamageReport;
 
 /// Each frame begins at a multiple of this size.
@@ -199,31 +200,44 @@ impl Frame {
         self.bytes.resize(FRAME_HEADER_BYTES, 0);
         fill(&mut self.bytes);
         self.payload_bytes = self.bytes.len() - FRAME_HEADER_BYTES;
-        self.bytes.resize(frame_bytes(self.payload_bytes), 0);
     }
 
-    /// Adds both frame headers, and returns the complete frame.
-    pub fn encode(&mut self, sequence: u64, salt: u32) -> &[u8] {
-        let payload = &self.bytes[FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + self.payload_bytes];
-        let head = FrameHeader::encode(sequence, payload, salt);
-        let second_at = self.bytes.len() - FRAME_HEADER_BYTES;
+    /// Adds both frame headers, and writes the frame at the offset `at` of a file.
+    pub fn write(
+        &mut self,
+        files: &mut impl Files,
+        (name, at): (&str, u64),
+        sequence: u64,
+        salt: u32,
+    ) -> Result<(), FileError> {
+        self.bytes.truncate(FRAME_HEADER_BYTES + self.payload_bytes);
+        let head = FrameHeader::encode(sequence, &self.bytes[FRAME_HEADER_BYTES..], salt);
         self.bytes[..FRAME_HEADER_BYTES].copy_from_slice(&head);
-        self.bytes[second_at..].copy_from_slice(&head);
-        &self.bytes
+        if frame_bytes(self.payload_bytes) == PAGE_BYTES {
+            return files.write_page(name, at, &self.bytes, &head);
+        }
+        self.bytes.resize(frame_bytes(self.payload_bytes), 0);
+        *self.bytes.last_chunk_mut().expect("a frame has room for its headers") = head;
+        files.write(name, at, &self.bytes)
     }
 
     pub fn len(&self) -> u64 {
-        self.bytes.len() as u64
+        frame_bytes(self.payload_bytes) as u64
     }
 }
 
-/// Encodes a seal: the empty frame that proves that all batches before `next` were synced.
-pub fn seal(next: u64, salt: u32) -> [u8; PAGE_BYTES] {
-    let head = FrameHeader::encode(next, &[], salt);
-    let mut page = [0; PAGE_BYTES];
-    page[..FRAME_HEADER_BYTES].copy_from_slice(&head);
-    page[PAGE_BYTES - FRAME_HEADER_BYTES..].copy_from_slice(&head);
-    page
+/// Encodes the header of a seal: the empty frame that proves that all batches before `next` were synced.
+pub fn seal(next: u64, salt: u32) -> [u8; FRAME_HEADER_BYTES] {
+    FrameHeader::encode(next, &[], salt)
+}
+
+/// Returns bytes that have zeros between `head` and `tail`.
+#[inline]
+pub fn padded<const BYTES: usize>(head: &[u8], tail: &[u8]) -> [u8; BYTES] {
+    let mut bytes = [0; BYTES];
+    bytes[..head.len()].copy_from_slice(head);
+    bytes[BYTES - tail.len()..].copy_from_slice(tail);
+    bytes
 }
 
 pub fn u32_at(bytes: &[u8], at: usize) -> u32 {

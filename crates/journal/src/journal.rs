@@ -157,7 +157,7 @@ impl<F: Files> Journal<F> {
             self.header.synced = sequence - 1;
             self.files.write(&self.file_name, PAGE_BYTES as u64, &self.header.page())?;
         }
-        self.files.write(&self.file_name, self.position, self.frame.encode(sequence, self.header.salt))
+        self.frame.write(&mut self.files, (&self.file_name, self.position), sequence, self.header.salt)
     }
 
     /// Makes the last batch durable.
@@ -177,8 +177,9 @@ impl<F: Files> Journal<F> {
         }
         self.state = State::Synced;
         self.position += self.frame.len();
+        let seal = seal(self.next, self.header.salt);
         // Errors are ignored, because the seal behind the last batch is only needed if the disk damages that batch.
-        drop(self.files.write(&self.file_name, self.position, &seal(self.next, self.header.salt)));
+        drop(self.files.write_page(&self.file_name, self.position, &seal, &seal));
         Ok(())
     }
 
@@ -295,10 +296,9 @@ impl<F: Files> Journal<F> {
         if self.files.list()?.iter().any(|name| name == SPARE) {
             self.files.rename(SPARE, NEXT)?;
         }
-        self.files.write(NEXT, 0, &[header.page(), header.page()].concat())?;
+        self.files.write(NEXT, 0, [header.page(); 2].as_flattened())?;
         if has_frame {
-            let frame = self.frame.encode(header.first, header.salt);
-            self.files.write(NEXT, FRAMES_BEGIN as u64, frame)?;
+            self.frame.write(&mut self.files, (NEXT, FRAMES_BEGIN as u64), header.first, header.salt)?;
         }
         self.files.sync(NEXT)?;
         // Without this sync, a power cut could undo the rename that made this file the spare one, but keep the renames that follow.

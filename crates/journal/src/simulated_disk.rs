@@ -166,6 +166,23 @@ impl Directory {
         self.unsynced.push(change);
     }
 
+    fn write_sparse(&mut self, name: &str, at: u64, bytes: SparseBytes) -> Result<(), FileError> {
+        self.count_operation()?;
+        let file = match self.visible.find(name) {
+            Some((_, file)) => *file,
+            None => {
+                self.next_file += 1;
+                self.change(Change::Create { name: name.into(), file: self.next_file });
+                self.next_file
+            }
+        };
+        let at = usize::try_from(at).map_err(|_| failure("too far"))?;
+        let room = self.room(file, at, bytes.len());
+        let fits = room == bytes.len();
+        self.change(Change::Write { file, at, bytes: if fits { bytes } else { bytes.slice(0..room) } });
+        if fits { Ok(()) } else { Err(FileError::NoRoom) }
+    }
+
     fn count_operation(&mut self) -> Result<(), FileError> {
         if self.operations_left == Some(0) {
             return Err(failure("the power is out"));
@@ -206,19 +223,11 @@ impl Files for Directory {
     }
 
     fn write(&mut self, name: &str, at: u64, bytes: &[u8]) -> Result<(), FileError> {
-        self.count_operation()?;
-        let file = match self.visible.find(name) {
-            Some((_, file)) => *file,
-            None => {
-                self.next_file += 1;
-                self.change(Change::Create { name: name.into(), file: self.next_file });
-                self.next_file
-            }
-        };
-        let at = usize::try_from(at).map_err(|_| failure("too far"))?;
-        let room = self.room(file, at, bytes.len());
-        self.change(Change::Write { file, at, bytes: SparseBytes::new(&bytes[..room]) });
-        if room == bytes.len() { Ok(()) } else { Err(FileError::NoRoom) }
+        self.write_sparse(name, at, SparseBytes::new(bytes))
+    }
+
+    fn write_page(&mut self, name: &str, at: u64, head: &[u8], tail: &[u8]) -> Result<(), FileError> {
+        self.write_sparse(name, at, SparseBytes::page(head, tail))
     }
 
     fn sync(&mut self, name: &str) -> Result<(), FileError> {

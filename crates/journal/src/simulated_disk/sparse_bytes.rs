@@ -2,7 +2,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use crate::format::PAGE_BYTES;
+use crate::format::{PAGE_BYTES, padded};
 
 /// A short page stores this number of bytes from its beginning.
 const HEAD_BYTES: usize = 64;
@@ -36,6 +36,14 @@ impl SparseBytes {
             return Self::Short { len: bytes.len() as u16, head: *head, tail: *tail };
         }
         Self::Dense(bytes.into())
+    }
+
+    /// Returns a page that has zeros between `head` and `tail`.
+    pub fn page(head: &[u8], tail: &[u8]) -> Self {
+        if head.len() > HEAD_BYTES || tail.len() > TAIL_BYTES {
+            return Self::new(&padded::<PAGE_BYTES>(head, tail));
+        }
+        Self::Short { len: PAGE_BYTES as u16, head: padded(head, &[]), tail: padded(&[], tail) }
     }
 
     pub fn zeros(len: usize) -> Self {
@@ -119,6 +127,16 @@ mod tests {
             for end in edges.into_iter().filter(|end| *end >= start) {
                 assert_eq!(sparse.slice(start..end).to_vec(), bytes[start..end], "{start}..{end}");
             }
+        }
+    }
+
+    #[test]
+    fn a_page_has_zeros_between_its_head_and_its_tail() {
+        for (head, tail) in
+            [(0, 0), (HEAD_BYTES, TAIL_BYTES), (HEAD_BYTES + 1, 1), (1, TAIL_BYTES + 1), (4_076, 20)]
+        {
+            let parts = [vec![7; head], vec![0; PAGE_BYTES - head - tail], vec![8; tail]];
+            assert_eq!(SparseBytes::page(&parts[0], &parts[2]).to_vec(), parts.concat());
         }
     }
 
