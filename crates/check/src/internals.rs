@@ -1,7 +1,6 @@
 //! Defines what a simulator can tell the judges beyond the view of the clients. These are facts about links and disks, and
 //! never the reasons that a node gives for an error.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use crate::observations::{Attempt, Outage};
@@ -28,31 +27,37 @@ pub struct Internals {
 
 /// The longest durations of a run, in steps of about 17 ms.
 #[derive(Clone, Debug, Default)]
-pub struct Peaks(BTreeMap<u64, u64>);
+pub struct Peaks(Vec<(u64, u64)>);
 
 impl Peaks {
     const STEP_NS: u64 = 1 << 24;
 
     /// The duration counts for the whole time that it lasts.
     pub fn note(&mut self, began_ns: u64, takes_ns: u64) {
-        for step in began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS {
-            let peak = match self.0.last_entry() {
-                Some(last) if *last.key() == step => last.into_mut(),
-                _ => self.0.entry(step).or_default(),
-            };
-            *peak = takes_ns.max(*peak);
+        let steps = began_ns / Self::STEP_NS..=began_ns.saturating_add(takes_ns) / Self::STEP_NS;
+        // The steps are in order, and a duration is noted when it begins or ends. So its steps are among the last.
+        let first = self.0.iter().rposition(|(step, _)| step < steps.start()).map_or(0, |at| at + 1);
+        for (at, step) in (first..).zip(steps) {
+            match self.0.get_mut(at) {
+                Some((known, peak)) if *known == step => *peak = takes_ns.max(*peak),
+                _ => self.0.insert(at, (step, takes_ns)),
+            }
         }
     }
 
     /// Keeps the memory of a long run from growing.
     pub fn forget_before(&mut self, at_ns: u64) {
-        self.0 = self.0.split_off(&(at_ns / Self::STEP_NS));
+        self.0.drain(..self.position(at_ns));
     }
 
     pub(crate) fn during(&self, attempt: &Attempt) -> u64 {
-        let steps = self.0.range(attempt.began_ns / Self::STEP_NS..);
-        let steps = steps.take_while(|(step, _)| **step <= attempt.ended_ns / Self::STEP_NS);
+        let steps = self.0[self.position(attempt.began_ns)..].iter();
+        let steps = steps.take_while(|(step, _)| *step <= attempt.ended_ns / Self::STEP_NS);
         steps.map(|(_, peak)| *peak).max().unwrap_or(0)
+    }
+
+    fn position(&self, at_ns: u64) -> usize {
+        self.0.partition_point(|(step, _)| *step < at_ns / Self::STEP_NS)
     }
 }
 
@@ -103,4 +108,23 @@ pub struct Load {
     pub attempts: u64,
     /// The number of attempts that failed.
     pub failed: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_count_for_all_their_steps_in_whatever_order_they_come() {
+        const STEP: u64 = Peaks::STEP_NS;
+        let mut peaks = Peaks::default();
+        for (began_ns, takes_ns) in
+            [(9 * STEP, 5), (2 * STEP, 3 * STEP - 1), (3 * STEP, 7), (0, 1), (STEP, STEP)]
+        {
+            peaks.note(began_ns, takes_ns);
+        }
+        peaks.forget_before(STEP + 1);
+        let long = 3 * STEP - 1;
+        assert_eq!(peaks.0, [(1, STEP), (2, long), (3, long), (4, long), (9, 5)]);
+    }
 }

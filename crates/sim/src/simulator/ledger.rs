@@ -172,9 +172,11 @@ impl Simulator<'_> {
         let Some(node) = self.draw_ledger_node(index) else { return };
         let (owner, process) = (&mut self.ledger.owners[index], &self.nodes[node]);
         let Some(status) = process.status() else { return };
-        let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
-        let homes = target.homes_to_read();
-        let import = Task::Import(target, homes);
+        let import = || {
+            let target = status.import_target(&owner.key, process.clock.read(self.agenda.now()));
+            let homes = target.homes_to_read();
+            Task::Import(target, homes)
+        };
         let task = match (&owner.step, owner.stream.below(40)) {
             (&Step::AwaitingReaping { until_ns }, _) => {
                 let reaped = self
@@ -184,7 +186,7 @@ impl Simulator<'_> {
                 if !reaped && self.agenda.now() < until_ns {
                     return;
                 }
-                import
+                import()
             }
             _ if std::mem::take(&mut owner.is_listed) => Task::BucketDelete,
             (_, 0) if owner.kind.is_none() => {
@@ -195,7 +197,7 @@ impl Simulator<'_> {
                     index as u64 % u64::from(self.scenario.workload.buckets),
                 );
             }
-            (_, 0..8) if owner.export.is_some() => import,
+            (_, 0..8) if owner.export.is_some() => import(),
             (_, 0..16) => Task::Export,
             (_, 16..23) => Task::Delete,
             (_, 23..27) if matches!(owner.kind, Some(Kind::Set | Kind::Map)) => Task::Remove,

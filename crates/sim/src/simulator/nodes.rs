@@ -10,11 +10,9 @@ mod names;
 pub(super) mod process;
 mod storage;
 
-use std::collections::BTreeSet;
 use std::ops::{Index, IndexMut};
 
 use cartwheel_core::id::NodeId;
-use cartwheel_core::membership::ClusterDigest;
 use cartwheel_core::ring::Ring;
 use cartwheel_core::storage::{StorageOp, StorageRequest};
 use cartwheel_core::version::Siblings;
@@ -112,7 +110,9 @@ impl Nodes {
 
     pub fn serving(&self) -> Vec<NodeIndex> {
         let serves = |node: &NodeIndex| self[*node].status().is_some_and(|status| status.serves());
-        self.indexes().filter(serves).collect()
+        let mut serving = Vec::with_capacity(self.count());
+        serving.extend(self.indexes().filter(serves));
+        serving
     }
 
     /// Returns the latest ring state that any running node has.
@@ -134,8 +134,8 @@ impl Nodes {
             let own = status.cluster().status(status.node());
             own.is_some_and(|own| !own.is_gone())
         });
-        let digests: BTreeSet<ClusterDigest> = members.map(|status| status.cluster_digest()).collect();
-        digests.len() <= 1
+        let mut digests = members.map(|status| status.cluster_digest());
+        digests.next().is_none_or(|first| digests.all(|digest| digest == first))
     }
 
     pub fn homes_agree_on(&self, ring: &Ring, key: &Key) -> bool {

@@ -61,8 +61,10 @@ impl DiskQueues {
 
     pub fn on_completed(&mut self, now_ns: u64, node: NodeIndex, ticket: Ticket) {
         let (long_ns, queue) = (self.long_ns, &mut self.disks[node.position()]);
-        let at = queue.waiting.binary_search_by_key(&ticket, |(ticket, _)| *ticket);
-        let Some((_, since_ns)) = at.ok().and_then(|at| queue.waiting.remove(at)) else { return };
+        let completed = queue.waiting.pop_front_if(|(first, _)| *first == ticket).or_else(|| {
+            queue.waiting.remove(queue.waiting.binary_search_by_key(&ticket, |(ticket, _)| *ticket).ok()?)
+        });
+        let Some((_, since_ns)) = completed else { return };
         self.times.note(since_ns, long_ns.min(now_ns - since_ns));
         if now_ns - since_ns >= long_ns {
             // Peers remember a refusal for a moment.

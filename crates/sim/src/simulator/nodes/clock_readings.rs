@@ -27,9 +27,10 @@ pub(crate) enum ClockEvent {
 pub(crate) struct Measurement {
     pub asked_ns: u64,
     pub arrived_ns: u64,
-    /// Both clocks are those at the time of the question.
+    /// This and the next two fields describe the clocks at the time of the question.
     pub own: Clock,
-    pub peer: Clock,
+    pub peer_lead_us: i64,
+    pub peer_drift_ppb: i64,
 }
 
 /// A process keeps these measurements until it stops.
@@ -104,7 +105,13 @@ impl Simulator<'_> {
         let arrived_ns = asked_ns + there_ns + back_ns;
         let shown = asked.clock.read(asked_ns + there_ns).wall;
         let reading = ClockReading::new(peer.id(), asker.clock.read(asked_ns), shown);
-        let measurement = Measurement { asked_ns, arrived_ns, own: asker.clock, peer: asked.clock };
+        let measurement = Measurement {
+            asked_ns,
+            arrived_ns,
+            own: asker.clock,
+            peer_lead_us: asked.clock.lead_us(asked_ns),
+            peer_drift_ppb: asked.clock.drift_ppb,
+        };
         let event = ClockEvent::Answer(Box::new(reading), Box::new(measurement));
         self.agenda.schedule_at(arrived_ns, Event::Clock { node, start: asker.starts, event });
         self.nodes[node].peer_clocks.due_ns.insert(peer, asked_ns + reading.repeat_after().as_nanos() as u64);

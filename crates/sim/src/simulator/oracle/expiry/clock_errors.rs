@@ -19,9 +19,9 @@ impl Leads {
     }
 
     /// Returns the limits of the lead that has the place `rank` in ascending order.
-    fn ranked(all: &mut [Self], rank: usize) -> Self {
-        let least = all.select_nth_unstable_by_key(rank, |leads| leads.least).1.least;
-        Self { least, most: all.select_nth_unstable_by_key(rank, |leads| leads.most).1.most }
+    fn ranked<T>(all: &mut [T], rank: usize, of: impl Fn(&T) -> Self) -> Self {
+        let least = of(all.select_nth_unstable_by_key(rank, |it| of(it).least).1).least;
+        Self { least, most: of(all.select_nth_unstable_by_key(rank, |it| of(it).most).1).most }
     }
 }
 
@@ -37,34 +37,37 @@ impl ClockErrors {
     /// Returns `None` while the node is down.
     pub fn of(process: &Process, now_ns: u64) -> Option<Self> {
         let status = process.status()?;
-        let peers = || status.cluster().active().filter(|peer| *peer != status.node());
-        let own = process.clock.lead_us(now_ns);
-        let own = Leads { least: own, most: own };
-        let measured = peers().filter_map(|peer| process.peer_clocks.last.get(&NodeIndex::from_id(peer)));
-        let (mut reads, mut writes): (Vec<_>, Vec<_>) =
-            measured.map(|it| leads_of(it, &process.clock, now_ns)).chain([(own, own)]).unzip();
-        let (known, members) = (reads.len(), peers().count() + 1);
+        let (mut members, mut all) = (1, Vec::with_capacity(process.peer_clocks.last.len() + 1));
+        let own_us = process.clock.lead_us(now_ns);
+        all.push([Leads { least: own_us, most: own_us }; 2]);
+        for peer in status.cluster().active().filter(|peer| *peer != status.node()) {
+            members += 1;
+            let measured = process.peer_clocks.last.get(&NodeIndex::from_id(peer));
+            all.extend(measured.map(|it| leads_of(it, (&process.clock, own_us), now_ns)));
+        }
+        let known = all.len();
         let has_majority = 2 * known > members;
         let needed = 1 + if has_majority { members } else { known } / 2;
-        let of_reads = Leads::ranked(&mut reads, known - needed);
-        Some(Self { of_reads, of_writes: Leads::ranked(&mut writes, needed - 1), has_majority })
+        let of_reads = Leads::ranked(&mut all, known - needed, |[of_reads, _]| *of_reads);
+        let of_writes = Leads::ranked(&mut all, needed - 1, |[_, of_writes]| *of_writes);
+        Some(Self { of_reads, of_writes, has_majority })
     }
 }
 
-/// Returns the leads that a node with the clock `own` may assume for its peer, in reads and in writes.
-fn leads_of(measurement: &Measurement, own: &Clock, now_ns: u64) -> (Leads, Leads) {
-    let Measurement { asked_ns, arrived_ns, own: own_before, peer } = *measurement;
+/// Returns the leads that a node with the clock `own` and its lead may assume for its peer, in reads and in writes.
+fn leads_of(measurement: &Measurement, (own, own_us): (&Clock, i64), now_ns: u64) -> [Leads; 2] {
+    let Measurement { asked_ns, arrived_ns, own: own_before, peer_lead_us, peer_drift_ppb } = *measurement;
     let micros = |ns: u64| (ns / 1_000) as i64;
     let drift =
-        (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer.drift_ppb.abs()) / 1_000_000;
+        (micros(now_ns - asked_ns) / 1_000 + 1) * (own.drift_ppb.abs() + peer_drift_ppb.abs()) / 1_000_000;
     let (blur, round_trip) = (drift + 2 * own.tick_us + 4, micros(arrived_ns - asked_ns));
     // The round trip can only hide an error of the node's own clock.
     let around = |lead: i64| {
-        let hidden = own.lead_us(now_ns).clamp(lead - round_trip, lead + round_trip);
+        let hidden = own_us.clamp(lead - round_trip, lead + round_trip);
         Leads { least: lead.min(hidden) - blur, most: lead.max(hidden) + blur }
     };
     // A node cannot tell a jump ahead from a sleep.
     let slept = micros(own.suspended_ns - own_before.suspended_ns);
     let jumped = own.offset_us - own_before.offset_us;
-    (around(peer.lead_us(asked_ns) - slept), around(peer.lead_us(asked_ns) + jumped.max(-slept)))
+    [around(peer_lead_us - slept), around(peer_lead_us + jumped.max(-slept))]
 }
