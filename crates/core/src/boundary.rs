@@ -104,6 +104,12 @@ impl Outbox {
         self.0.drain(..)
     }
 
+    /// Drops all outputs. The outbox keeps its capacity.
+    #[inline]
+    pub fn clear(&mut self) {
+        self.0.clear();
+    }
+
     pub fn outputs(&self) -> &[Output] {
         &self.0
     }

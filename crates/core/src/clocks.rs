@@ -97,21 +97,21 @@ impl Clocks {
 
     /// `peers` are all members but this node.
     fn time(&self, now: Now, peers: impl Iterator<Item = NodeId>) -> ClusterTime {
-        let (mut members, mut earlier, mut later) = (1, Vec::from([now.wall]), Vec::from([now.wall]));
+        let (mut members, mut times) = (1, Vec::with_capacity(self.readings.len() + 1));
+        times.push((now.wall, now.wall));
         for peer in peers {
             members += 1;
             if let Some((reading, arrived)) = self.readings.get(&peer) {
                 let gained_us = now.wall.0.saturating_sub(steady_wall(reading.asked, now.monotonic));
-                earlier.push(reading.advanced(*arrived, now, 0));
-                later.push(reading.advanced(*arrived, now, gained_us));
+                times.push((reading.advanced(*arrived, now, 0), reading.advanced(*arrived, now, gained_us)));
             }
         }
-        let known = earlier.len();
+        let known = times.len();
         let has_majority = known > members / 2;
         let half = if has_majority { members / 2 } else { known / 2 };
         ClusterTime {
-            for_reads: *earlier.select_nth_unstable(known - 1 - half).1,
-            for_writes: *later.select_nth_unstable(half).1,
+            for_reads: times.select_nth_unstable_by_key(known - 1 - half, |(earlier, _)| *earlier).1.0,
+            for_writes: times.select_nth_unstable_by_key(half, |(_, later)| *later).1.1,
             has_majority,
         }
     }

@@ -180,13 +180,11 @@ impl Env {
 
     /// Returns whether a majority of the members knows of this boot.
     pub fn is_confirmed(&self) -> bool {
-        let members = self.cluster.active().filter(|node| *node != self.config.node);
-        let (mut others, mut confirmed) = (0, 0);
-        for member in members {
-            others += 1;
-            confirmed += usize::from(self.confirmed_by.contains(&member));
-        }
-        2 * (confirmed + 1) > others + 1
+        let (me, cluster) = (self.config.node, &self.cluster);
+        let others = cluster.members.roster().active.len() - usize::from(cluster.is_active(me));
+        let is_majority = |peers: usize| 2 * (peers + 1) > others + 1;
+        let active = self.confirmed_by.iter().filter(|node| **node != me && cluster.is_active(**node));
+        is_majority(self.confirmed_by.len()) && is_majority(active.count())
     }
 
     /// Returns whether this node cannot rely on `node`, because it is suspected or has left the cluster for ever.

@@ -38,6 +38,21 @@ pub(crate) enum Timer {
     Clocks,
 }
 
+impl Timer {
+    /// Numbers the timers that a check of invariants looks for without knowing their time. All others get 0.
+    #[inline]
+    fn routine(self) -> usize {
+        match self {
+            Self::Reap => 1,
+            Self::ReapMore => 2,
+            Self::Expiry => 3,
+            Self::Probe => 4,
+            Self::Swim(SwimTimer::AnnounceToDown) => 5,
+            _ => 0,
+        }
+    }
+}
+
 const FEW_MAX: usize = 16;
 
 /// Each timer is in one of the two collections. A node that is not busy has few timers, and a list orders these faster.
@@ -45,26 +60,28 @@ const FEW_MAX: usize = 16;
 pub(crate) struct Deadlines {
     /// The last timer is the earliest.
     few: Vec<(Instant, Timer)>,
+    /// The list has this many timers of each [routine](Timer::routine).
+    routines: [u8; 6],
     others: BTreeSet<(Instant, Timer)>,
 }
 
 impl Deadlines {
     pub fn arm(&mut self, at: Instant, timer: Timer) {
-        let deadline = (at, timer);
-        let place = self.few.iter().rposition(|other| *other >= deadline);
-        if place.is_some_and(|place| self.few[place] == deadline) {
+        let place = self.few.iter().rposition(|other| other.0 > at || (other.0 == at && other.1 >= timer));
+        if place.is_some_and(|place| self.few[place].0 == at && self.few[place].1 == timer) {
             return;
         }
         if self.few.len() < FEW_MAX && self.others.is_empty() {
-            self.few.insert(place.map_or(0, |place| place + 1), deadline);
+            self.few.insert(place.map_or(0, |place| place + 1), (at, timer));
+            self.routines[timer.routine()] += 1;
         } else {
-            self.others.insert(deadline);
+            self.others.insert((at, timer));
         }
     }
 
     pub fn disarm(&mut self, at: Instant, timer: Timer) {
-        match self.few.iter().rposition(|other| *other == (at, timer)) {
-            Some(place) => _ = self.few.remove(place),
+        match self.few.iter().rposition(|(time, other)| *time == at && *other == timer) {
+            Some(place) => self.routines[self.few.remove(place).1.routine()] -= 1,
             None => _ = self.others.remove(&(at, timer)),
         }
     }
@@ -76,10 +93,10 @@ impl Deadlines {
 
     #[inline]
     pub fn first(&self) -> Option<&(Instant, Timer)> {
-        match (self.few.last(), self.others.first()) {
-            (Some(one), Some(other)) => Some(one.min(other)),
-            (one, other) => one.or(other),
+        if self.others.is_empty() {
+            return self.few.last();
         }
+        self.few.last().into_iter().chain(self.others.first()).min()
     }
 
     pub fn pop_due(&mut self, now: Instant) -> Option<Timer> {
@@ -88,15 +105,16 @@ impl Deadlines {
         Some(timer)
     }
 
-    #[inline]
-    pub fn contains(&self, at: Instant, timer: Timer) -> bool {
-        self.few.iter().rev().any(|other| *other == (at, timer)) || self.others.contains(&(at, timer))
+    pub fn contains(&self, at: Instant, timer: &Timer) -> bool {
+        self.few.iter().rev().any(|(time, other)| *time == at && other == timer)
+            || (!self.others.is_empty() && self.others.contains(&(at, *timer)))
     }
 
-    /// Searches only the list, so the result is always true on a busy node.
+    /// Knows only the [routine](Timer::routine) timers of the list, so the result is always true on a busy node.
     #[inline]
     pub fn may_contain(&self, timer: Timer) -> bool {
-        !self.others.is_empty() || self.few.iter().any(|(_, other)| *other == timer)
+        debug_assert_ne!(timer.routine(), 0, "{timer:?} is not counted");
+        !self.others.is_empty() || self.routines[timer.routine()] > 0
     }
 
     pub fn check_invariants(&self) {
@@ -113,7 +131,10 @@ mod tests {
         fn the_deadlines_behave_like_one_ordered_set(steps: Vec<(u8, u8, u8)>) -> bool {
             let (mut deadlines, mut model) = (Deadlines::default(), BTreeSet::new());
             for (choice, at, op) in steps {
-                let (at, timer) = (Instant(u64::from(at % 12)), Timer::Get(OpId(u64::from(op % 4))));
+                let timers = [Timer::Get(OpId(1)), Timer::Get(OpId(2)), Timer::Reap, Timer::Expiry];
+                let (at, timer) = (Instant(u64::from(at % 12)), timers[usize::from(op % 4)]);
+                let has_reap = model.iter().any(|(_, timer)| *timer == Timer::Reap);
+                assert_eq!(deadlines.may_contain(Timer::Reap), has_reap || !deadlines.others.is_empty());
                 match choice % 8 {
                     0 => {
                         let due = model.first().copied().filter(|(first, _)| *first <= at);

@@ -75,6 +75,7 @@ mod coordinator;
 mod cx;
 pub mod datatype;
 mod deadlines;
+mod deque_map;
 pub mod flaw;
 mod former_names;
 pub mod id;
@@ -88,6 +89,7 @@ pub mod message;
 mod node;
 #[warn(missing_docs)]
 mod node_config;
+mod node_map;
 mod order;
 mod overload;
 mod peer_requests;

@@ -1,7 +1,6 @@
 //! Remembers which state machine waits for the replies to each request that this node has sent to replicas.
 
-use alloc::collections::BTreeMap;
-
+use crate::deque_map::DequeMap;
 use crate::id::{NodeId, OpId};
 
 /// A state machine that sends [`ReplicaMessage`](crate::message::ReplicaMessage)s.
@@ -33,7 +32,7 @@ pub enum Purpose {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct PeerRequests(BTreeMap<OpId, Requester>);
+pub(crate) struct PeerRequests(DequeMap<OpId, Requester>);
 
 impl PeerRequests {
     pub fn add(&mut self, op: OpId, requester: Requester) {
@@ -69,7 +68,7 @@ impl PeerRequests {
 
     /// Call this when `requester` no longer waits for any reply.
     pub fn end_all(&mut self, requester: Requester) {
-        self.0.retain(|_, other| *other != requester);
+        self.0.retain(|other| *other != requester);
     }
 
     pub fn requester(&self, op: OpId) -> Option<Requester> {
@@ -77,6 +76,6 @@ impl PeerRequests {
     }
 
     pub fn oldest(&self) -> Option<(OpId, Requester)> {
-        self.0.first_key_value().map(|(op, requester)| (*op, *requester))
+        self.0.iter().next().map(|(op, requester)| (*op, *requester))
     }
 }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use crate::anti_entropy::{Leaf, TreeHash, TreeNode};
 use crate::coordinator::LocalScan;
+use crate::deque_map::DequeMap;
 use crate::id::{NodeId, OpId};
 use crate::invariants::SCAN_ENTRIES_MAX;
 use crate::key::Key;
@@ -85,7 +86,7 @@ pub(crate) enum Waiter {
 pub(crate) struct PendingStorage {
     last_ticket: u64,
     /// The requests that the store has not completed, ordered by ticket.
-    waiting: VecDeque<(Ticket, Waiter, Option<WaitingUpdate>)>,
+    waiting: DequeMap<Ticket, (Waiter, Option<WaitingUpdate>)>,
     /// The size of the values in all waiting updates, in bytes. They stay in memory until the store has applied the
     /// updates.
     value_bytes: u64,
@@ -132,7 +133,7 @@ impl PendingStorage {
         self.value_bytes += update.as_ref().map_or(0, |update| update.value_bytes);
         self.updates_waiting += usize::from(update.is_some());
         self.updates_issued += u64::from(update.is_some());
-        self.waiting.push_back((ticket, waiter, update));
+        self.waiting.insert(ticket, (waiter, update));
         ticket
     }
 
@@ -148,8 +149,7 @@ impl PendingStorage {
     }
 
     fn take(&mut self, ticket: Ticket) -> Option<(Waiter, Option<Key>)> {
-        let at = self.waiting.binary_search_by_key(&ticket, |(waiting, ..)| *waiting).ok()?;
-        let (_, waiter, update) = self.waiting.remove(at)?;
+        let (waiter, update) = self.waiting.remove(&ticket)?;
         self.value_bytes -= update.as_ref().map_or(0, |update| update.value_bytes);
         self.updates_waiting -= usize::from(update.is_some());
         Some((waiter, update.map(|update| update.key)))
@@ -175,9 +175,9 @@ impl PendingStorage {
         // These two add no version, and their timers can keep step with those of the reaper.
         let mut adding = self
             .waiting
-            .iter()
-            .filter(|(_, waiter, _)| !matches!(waiter, Waiter::ReapStamp { .. } | Waiter::Expiry));
-        adding.any(|(_, _, update)| update.as_ref().is_some_and(|update| update.key == *key))
+            .values()
+            .filter(|(waiter, _)| !matches!(waiter, Waiter::ReapStamp { .. } | Waiter::Expiry));
+        adding.any(|(_, update)| update.as_ref().is_some_and(|update| update.key == *key))
             || self.unsynced.iter().any(|(_, update)| update.key == *key)
     }
 
@@ -188,7 +188,7 @@ impl PendingStorage {
 
     /// Returns the keys of all updates that reads may not see yet.
     pub fn keys_waiting(&self) -> impl Iterator<Item = &Key> {
-        self.waiting.iter().filter_map(|(_, _, update)| update.as_ref().map(|update| &update.key))
+        self.waiting.values().filter_map(|(_, update)| update.as_ref().map(|update| &update.key))
     }
 
     pub fn last_ticket(&self) -> Ticket {
@@ -223,7 +223,7 @@ impl PendingStorage {
 
     pub fn waiters(&self) -> impl Iterator<Item = &Waiter> {
         let unsynced = self.unsynced.iter().map(|(_, update)| &update.waiter);
-        self.waiting.iter().map(|(_, waiter, _)| waiter).chain(unsynced)
+        self.waiting.values().map(|(waiter, _)| waiter).chain(unsynced)
     }
 
     pub fn check_invariants(&self) {
@@ -231,7 +231,7 @@ impl PendingStorage {
             return;
         }
         let (mut previous, mut updates, mut bytes) = (Ticket(0), 0, 0);
-        for (ticket, _, update) in &self.waiting {
+        for (ticket, (_, update)) in self.waiting.iter() {
             assert!(previous < *ticket, "the storage requests are out of order");
             previous = *ticket;
             updates += usize::from(update.is_some());

@@ -16,7 +16,7 @@
 
 mod planted_bugs;
 
-use alloc::collections::BTreeMap;
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -26,6 +26,7 @@ use super::put::{PutRequest, answer_caller};
 use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
+use crate::deque_map::DequeMap;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId};
 use crate::invariants::{Inspection, ends};
@@ -37,7 +38,7 @@ use crate::version::{Dot, Siblings};
 
 #[derive(Debug, Default)]
 pub(crate) struct ForwardedPuts {
-    running: BTreeMap<OpId, ForwardedPut>,
+    running: DequeMap<OpId, Box<ForwardedPut>>,
 }
 
 #[derive(Debug)]
@@ -125,13 +126,13 @@ impl ForwardedPuts {
         cx.arm(timer_at, Timer::Forward(op));
         let forward =
             ForwardedPut { caller, put, candidates, undecided, coordinator: None, sent_at, timer_at };
-        self.running.insert(op, forward);
+        self.running.insert(op, Box::new(forward));
         self.try_next(cx, op)
     }
 
     /// Lets the first node that is ready proceed, and tells all others to forget their offers.
     pub fn on_ready(&mut self, cx: &mut Cx, from: NodeId, op: OpId, ticket: OpId) {
-        match self.running.get_mut(&op) {
+        match self.running.get_mut(&op).map(Box::as_mut) {
             Some(forward) if forward.coordinator.is_none() && forward.undecided.contains(&from) => {
                 forward.choose(cx, op, from, Some(ticket));
                 forward.question_coordinator(cx, op);
@@ -262,7 +263,7 @@ impl ForwardedPuts {
     }
 
     fn end(&mut self, cx: &mut Cx, op: OpId) -> Option<ForwardedPut> {
-        let forward = self.running.remove(&op)?;
+        let forward = *self.running.remove(&op)?;
         cx.env.peer_requests.end(op);
         cx.disarm(forward.timer_at, Timer::Forward(op));
         Some(forward)
@@ -273,7 +274,7 @@ impl ForwardedPuts {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (&op, forward) in ends(&self.running) {
+        for (&op, forward) in ends(self.running.iter()) {
             assert!(node.has_timer(forward.timer_at, Timer::Forward(op)), "a forward has no timer");
             assert!(
                 forward.timer_at <= forward.put.expires_at,

@@ -43,6 +43,7 @@ use super::read_plans::ReadPlanner;
 use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::deadlines::Timer;
+use crate::deque_map::DequeMap;
 use crate::flaw::Flaw;
 use crate::id::{CallId, NodeId, OpId};
 use crate::key::Key;
@@ -61,7 +62,7 @@ const STATE_WAIT_MIN: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Default)]
 pub(crate) struct Gets {
-    running: BTreeMap<OpId, Get>,
+    running: DequeMap<OpId, Box<Get>>,
     planner: ReadPlanner,
     /// The last time at which each peer has refused a read.
     refused_at: BTreeMap<NodeId, Instant>,
@@ -270,7 +271,7 @@ impl Gets {
             get.read_from_first_homes(cx, op, *counts.end());
         }
         cx.arm(get.timer_at, Timer::Get(op));
-        self.running.insert(op, get);
+        self.running.insert(op, Box::new(get));
     }
 
     pub fn on_local_read(
@@ -315,7 +316,7 @@ impl Gets {
 
     /// Repeats the open reads of `node`, whose replies have not counted so far.
     pub fn read_again_from(&self, cx: &mut Cx, node: NodeId) {
-        for (&op, get) in &self.running {
+        for (&op, get) in self.running.iter() {
             if get.reads.iter().any(|read| read.node == node && read.is_pending()) {
                 cx.send(node, Message::Replica(ReplicaMessage::Read { op, key: get.key.clone() }));
             }

@@ -17,7 +17,6 @@ mod running;
 mod slots;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -32,6 +31,7 @@ use crate::boundary::{Answer, ClientError, Event};
 use crate::cx::Cx;
 use crate::datatype::Refusal;
 use crate::deadlines::Timer;
+use crate::deque_map::DequeMap;
 use crate::flaw::Flaw;
 use crate::id::{NodeId, OpId, RequestId};
 use crate::invariants::{Inspection, ends};
@@ -46,7 +46,7 @@ use crate::version::{Dot, Siblings};
 #[derive(Debug, Default)]
 pub(crate) struct Puts {
     /// A put is large, and the map moves its values.
-    running: BTreeMap<OpId, Box<Put>>,
+    running: DequeMap<OpId, Box<Put>>,
     memory: RequestMemory,
     remote_puts: RemotePuts,
 }
@@ -208,7 +208,7 @@ impl Puts {
 
     /// Acknowledges the [lone writes](crate::membership::LoneWrites) that have waited for the state to be saved.
     pub fn on_lone_boots_saved(&mut self, cx: &mut Cx) {
-        for op in self.running.keys().copied().collect::<Vec<_>>() {
+        for op in self.running.iter().map(|(op, _)| *op).collect::<Vec<_>>() {
             self.advance(cx, op);
         }
     }
@@ -460,7 +460,7 @@ impl Puts {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (op, put) in ends(&self.running) {
+        for (op, put) in ends(self.running.iter()) {
             put.check_invariants(node, *op);
         }
         let memory_max = node.env.config.request_memory_max;

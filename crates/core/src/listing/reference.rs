@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::{ENTRIES_PER_PAGE_MAX, Entry, EntryPage, PAGE_BYTES_MAX, Query, Scan};
 use crate::key::Key;
+use crate::order::compare_bytes;
 use crate::version::{Policy, Siblings, Value};
 
 /// Returns the index entries of a value as pairs of field and term. For a value that it cannot read, it returns none.
@@ -23,23 +24,22 @@ impl Scan {
         partitions: u32,
         indexer: Indexer,
     ) -> EntryPage {
-        let shown = |(key, siblings): (&'a Key, &Siblings)| {
-            let is_one_value = self.one_value.contains(key.bucket());
-            let shown = siblings.expired(self.now).visible(if is_one_value {
-                Policy::OneValue
-            } else {
-                Policy::KeepSiblings
+        let order = |a: (&[u8], &[u8]), b: (&[u8], &[u8])| compare_bytes(a.0, b.0).then_with(|| a.1.cmp(b.1));
+        let mut all = Vec::new();
+        for (key, siblings) in records.filter(|(key, _)| self.covers(key.token().partition(partitions))) {
+            self.entries(key, siblings, indexer, |term, name| {
+                if self.after.as_ref().is_none_or(|it| order((&it.term, &it.key), (&term, name)).is_lt()) {
+                    all.push((term, name));
+                }
             });
-            shown.is_found().then_some((key, shown))
-        };
-        let included =
-            records.filter(|(key, _)| self.covers(key.token().partition(partitions))).filter_map(shown);
-        let after = |entry: &Entry| self.after.as_ref().is_none_or(|after| after < entry);
-        let all = included.flat_map(|(key, siblings)| self.entries(key, &siblings, indexer));
-        let mut rest = all.filter(after).collect::<BTreeSet<Entry>>().into_iter();
+        }
+        all.sort_unstable_by(|a, b| order((&a.0, a.1), (&b.0, b.1)));
+        all.dedup_by(|a, b| order((&a.0, a.1), (&b.0, b.1)).is_eq());
+        let mut rest = all.into_iter();
         let (mut entries, mut bytes): (Vec<Entry>, usize) = (Vec::new(), 0);
         while entries.len() < self.most() && bytes < PAGE_BYTES_MAX {
-            let Some(entry) = rest.next() else { break };
+            let Some((term, name)) = rest.next() else { break };
+            let entry = Entry { term, key: Bytes::copy_from_slice(name) };
             bytes += entry.bytes();
             entries.push(entry);
         }
@@ -51,24 +51,37 @@ impl Scan {
         (self.limit as usize).clamp(1, ENTRIES_PER_PAGE_MAX)
     }
 
-    fn entries(&self, key: &Key, siblings: &Siblings, indexer: Indexer) -> Vec<Entry> {
-        let copy = Bytes::copy_from_slice;
-        let is_of = |bucket: &crate::bucket::Bucket| {
-            (key.bucket_type(), key.bucket()) == (&bucket.bucket_type[..], &bucket.name[..])
+    /// Passes the term and the name of each entry of `key` to `add`.
+    fn entries<'a>(
+        &self,
+        key: &'a Key,
+        siblings: &Siblings,
+        indexer: Indexer,
+        mut add: impl FnMut(Bytes, &'a [u8]),
+    ) {
+        let shown = || {
+            let is_one_value = self.one_value.contains(key.bucket());
+            siblings.expired(self.now).visible(if is_one_value {
+                Policy::OneValue
+            } else {
+                Policy::KeepSiblings
+            })
         };
         match &self.query {
-            Query::Buckets { bucket_type } if key.bucket_type() == &bucket_type[..] => {
-                alloc::vec![Entry { term: Bytes::new(), key: copy(key.bucket()) }]
+            Query::Buckets { bucket_type } if key.bucket_type() == &bucket_type[..] && shown().is_found() => {
+                add(Bytes::new(), key.bucket());
             }
-            Query::Keys { bucket, span } if is_of(bucket) && span.contains(key.key()) => {
-                alloc::vec![Entry { term: Bytes::new(), key: copy(key.key()) }]
+            Query::Keys { bucket, span }
+                if bucket.contains(key) && span.contains(key.key()) && shown().is_found() =>
+            {
+                add(Bytes::new(), key.key());
             }
-            Query::Index { bucket, field, span } if is_of(bucket) => {
-                let terms = index_entries(siblings, indexer).into_iter();
+            Query::Index { bucket, field, span } if bucket.contains(key) => {
+                let terms = index_entries(&shown(), indexer).into_iter();
                 let terms = terms.filter(|(of, term)| of == field && span.contains(term));
-                terms.map(|(_, term)| Entry { term, key: copy(key.key()) }).collect()
+                terms.for_each(|(_, term)| add(term, key.key()));
             }
-            _ => Vec::new(),
+            _ => {}
         }
     }
 }

@@ -128,7 +128,7 @@ impl Cluster {
     }
 
     pub fn status(&self, node: NodeId) -> Option<MemberStatus> {
-        self.members.get(&node).map(|member| member.status)
+        self.members.roster().statuses.get(node).copied()
     }
 
     /// Checks whether `node` has left or was removed. Other nodes ignore such a node forever.
@@ -155,18 +155,17 @@ impl Cluster {
 
     /// Returns all nodes except those that have left or were removed, in the order of their IDs.
     pub fn remaining_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.members.iter().filter(|(_, member)| !member.status.is_gone()).map(|(node, _)| *node)
+        self.members.roster().remaining.iter().copied()
     }
 
     /// Returns the members that other nodes send requests to, in the order of their IDs.
     pub fn active(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.members.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| *node)
+        self.members.roster().active.iter().copied()
     }
 
     /// Returns the members that can own partitions, in the order of their IDs. Leaving members cannot.
     pub fn claimants(&self) -> impl Iterator<Item = NodeId> + '_ {
-        let members = self.members.iter().filter(|(_, member)| member.status == MemberStatus::Member);
-        members.map(|(node, _)| *node)
+        self.members.roster().claimants.iter().copied()
     }
 
     /// Checks whether every active member has saved this `version` of the ring, or a later one, and has finished all
@@ -270,7 +269,7 @@ impl Cluster {
     /// Members that have gone are replaced in any case. Leaving members stay homes as long as too few others remain.
     fn has_pending_change(&self) -> bool {
         let n = self.wanted_n();
-        if self.claimants().eq(self.ring.members().iter().copied()) {
+        if self.members.roster().claimants == self.ring.members() {
             return n > self.homes_per_key() && self.claimants().count() >= usize::from(n);
         }
         let has_gone_home =

@@ -31,7 +31,22 @@ impl Feature {
     }
 }
 
+/// A set has one bit for each feature.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Features(u32);
+
+impl Features {
+    pub fn contains(self, feature: Feature) -> bool {
+        self.0 & (1 << feature as u32) != 0
+    }
+}
+
 impl Contact {
+    pub(super) fn features(&self) -> Features {
+        let named = |field| Feature::ALL.into_iter().find(|feature| feature.field() == field);
+        Features(self.address.split(',').filter_map(named).fold(0, |all, feature| all | 1 << feature as u32))
+    }
+
     pub(super) fn with_features(&self) -> Self {
         let address = Some(self.address.as_str()).filter(|address| !address.is_empty());
         let fields: Vec<&str> = address.into_iter().chain(Feature::ALL.map(Feature::field)).collect();
@@ -42,8 +57,6 @@ impl Contact {
 impl Cluster {
     /// Returns whether all active members have announced `feature`. The cost grows with their number.
     pub fn has_feature(&self, feature: Feature) -> bool {
-        let mut active = self.members.iter().filter(|(_, member)| member.status.is_active()).peekable();
-        let announces = |contact: &Contact| contact.address.split(',').any(|field| field == feature.field());
-        active.peek().is_some() && active.all(|(_, member)| announces(&member.contact.value))
+        self.active().next().is_some() && self.members.all_active_announce(feature)
     }
 }

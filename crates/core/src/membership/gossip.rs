@@ -14,12 +14,14 @@
 
 mod founding;
 mod own_store;
+mod peers;
 mod planted_bugs;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use self::peers::Peers;
 use super::cluster::{Cluster, ClusterDigest};
 use super::identity::are_equal_for_drivers;
 use super::lone_writes::LoneBoots;
@@ -53,6 +55,7 @@ pub(crate) fn admin_reply(cx: &mut Cx, call: CallId, result: Result<Option<Plan>
 #[derive(Debug, Default)]
 pub(crate) struct Gossip {
     startup: StartupCheck,
+    peers: Peers,
     timer: Option<Instant>,
     /// This is true if the state has changed since it was last sent to a peer.
     has_news: bool,
@@ -529,36 +532,27 @@ impl Gossip {
         }
     }
 
-    fn random_peers(&self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
-        let mut peers = self.all_peers(cx);
-        // The chosen peers move to the end of the list, the first one last.
-        let left = peers.len().saturating_sub(count);
-        for last in (left..peers.len()).rev() {
-            peers.swap((cx.random() % (last as u64 + 1)) as usize, last);
-        }
-        peers.drain(..left);
-        peers.reverse();
-        peers
+    fn random_peers(&mut self, cx: &mut Cx, count: usize) -> Vec<NodeId> {
+        self.all_peers(cx);
+        self.peers.choose(count, || cx.random())
     }
 
-    fn all_peers(&self, cx: &Cx) -> Vec<NodeId> {
-        let cluster = self.startup.latest_cluster(cx.env);
-        let named = cx.env.config.founders.iter().filter(|node| !cluster.members.contains_key(node));
-        let mut peers = Vec::with_capacity(cluster.members.len());
-        peers.extend(cluster.remaining_nodes().chain(named.copied()).filter(|node| *node != cx.me()));
-        peers
+    fn all_peers(&mut self, cx: &Cx) -> &[NodeId] {
+        self.peers.update(&self.startup.latest_cluster(cx.env).members, &cx.env.config)
     }
 
     /// Sends the digest to at most [`PEERS_ASKED_MAX`] random peers. That is enough to reach one that knows the current
     /// state.
-    fn send_digest_to_many(&self, cx: &mut Cx) {
-        let all = self.all_peers(cx);
-        let some = if all.len() > PEERS_ASKED_MAX { self.random_peers(cx, PEERS_ASKED_MAX) } else { all };
-        some.into_iter().for_each(|node| self.send_digest(cx, node));
+    fn send_digest_to_many(&mut self, cx: &mut Cx) {
+        if self.all_peers(cx).len() <= PEERS_ASKED_MAX {
+            return self.send_digest_to_all(cx);
+        }
+        self.random_peers(cx, PEERS_ASKED_MAX).into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
-    fn send_digest_to_all(&self, cx: &mut Cx) {
-        self.all_peers(cx).into_iter().for_each(|node| self.send_digest(cx, node));
+    fn send_digest_to_all(&mut self, cx: &mut Cx) {
+        let peers = self.all_peers(cx).to_vec();
+        peers.into_iter().for_each(|node| self.send_digest(cx, node));
     }
 
     pub fn is_ready(&self) -> bool {

@@ -3,18 +3,18 @@
 //! Each node decides this for itself: if A gets no answers from B, A uses other nodes, even if C can still reach B. A
 //! wrong suspicion costs a hint, but never loses a write.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::cx::Cx;
 use crate::deadlines::Timer;
 use crate::id::NodeId;
 use crate::message::{LivenessMessage, Message};
+use crate::node_map::NodeMap;
 use crate::time::Instant;
 
 #[derive(Debug)]
 pub(crate) struct Liveness {
-    peers: BTreeMap<NodeId, Peer>,
+    peers: NodeMap<Peer>,
     /// This is true if the timer for the next pings is armed.
     pub is_probing: bool,
 }
@@ -38,38 +38,38 @@ impl Liveness {
     /// Forgets the suspicions of nodes that are not in `members`.
     pub fn set_peers(&mut self, me: NodeId, members: impl Iterator<Item = NodeId>) {
         let known = core::mem::take(&mut self.peers);
-        let peer = |member: NodeId| (member, known.get(&member).copied().unwrap_or_default());
+        let peer = |member: NodeId| (member, known.get(member).copied().unwrap_or_default());
         self.peers = members.filter(|member| *member != me).map(peer).collect();
     }
 
     pub fn is_suspected(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.is_suspected)
+        self.peers.get(node).is_some_and(|peer| peer.is_suspected)
     }
 
     /// Returns whether `node` has also had the time to answer a ping since it is suspected. A suspicion alone can come from a few
     /// slow replies.
     pub fn ignores_pings(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.pings >= 2)
+        self.peers.get(node).is_some_and(|peer| peer.pings >= 2)
     }
 
     pub fn suspected(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.iter().filter(|(_, peer)| peer.is_suspected).map(|(&node, _)| node)
+        self.peers.entries().iter().filter(|(_, peer)| peer.is_suspected).map(|(node, _)| *node)
     }
 
     /// Returns the time of the last message from `node`, or 0 if there was none.
     pub fn last_heard(&self, node: NodeId) -> Instant {
-        self.peers.get(&node).map_or(Instant(0), |peer| peer.last_heard)
+        self.peers.get(node).map_or(Instant(0), |peer| peer.last_heard)
     }
 
     /// Returns the peers from which no message has arrived since this node started.
     pub fn unheard(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.peers.iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(&node, _)| node)
+        self.peers.entries().iter().filter(|(_, peer)| peer.last_heard == Instant(0)).map(|(node, _)| *node)
     }
 
     /// Records a message from `node`, which proves that the node is up. The function returns whether it was suspected
     /// before.
     pub fn heard(&mut self, node: NodeId, now: Instant) -> bool {
-        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else { return false };
         peer.last_heard = now;
         (peer.missed_requests, peer.pings) = (0, 0);
         core::mem::take(&mut peer.is_suspected)
@@ -78,7 +78,7 @@ impl Liveness {
     /// Records that `node` has not answered a request that was sent at `asked_at`. This does not count if a message
     /// from the node has arrived since. The function returns whether the node has become suspected now.
     pub fn missed(&mut self, node: NodeId, asked_at: Instant, suspect_after: u32) -> bool {
-        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else { return false };
         if peer.is_suspected || (peer.last_heard >= asked_at && peer.last_heard > Instant(0)) {
             return false;
         }
@@ -89,7 +89,7 @@ impl Liveness {
 
     /// Suspects `node`, because other members do. The function returns whether it was not suspected before.
     pub fn declared_down(&mut self, node: NodeId) -> bool {
-        let Some(peer) = self.peers.get_mut(&node) else { return false };
+        let Some(peer) = self.peers.get_mut(node) else { return false };
         !core::mem::replace(&mut peer.is_suspected, true)
     }
 }
@@ -102,7 +102,9 @@ pub(crate) fn on_probe_timer(cx: &mut Cx) {
         cx.arm(cx.time() + cx.env.config.probe_interval, Timer::Probe);
     }
     for node in suspected {
-        cx.env.liveness.peers.entry(node).and_modify(|peer| peer.pings = peer.pings.saturating_add(1));
+        if let Some(peer) = cx.env.liveness.peers.get_mut(node) {
+            peer.pings = peer.pings.saturating_add(1);
+        }
         cx.send(node, Message::Liveness(LivenessMessage::Ping));
     }
 }

@@ -1,5 +1,8 @@
 //! Defines the members of a cluster. Copies share their common entries, so that a large cluster can afford many copies.
 
+mod roster;
+
+use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -7,6 +10,8 @@ use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::ops::Index;
 
+pub(crate) use self::roster::Roster;
+use super::feature::{Feature, Features};
 use super::member::Member;
 use crate::canonical;
 use crate::id::NodeId;
@@ -15,22 +20,28 @@ use crate::id::NodeId;
 /// almost nothing. A merge compares two entries only if their digests differ, and hashing reads no entry at all.
 #[derive(Clone, Default)]
 pub struct Members {
-    by_id: Arc<BTreeMap<NodeId, Entry>>,
+    roster: Arc<Roster>,
+    /// The entries have the order of the roster.
+    entries: Arc<Vec<Entry>>,
     /// The sum of all digests. Copies with the same entries have the same sum.
     digest_sum: u128,
-    gone_count: usize,
 }
 
 /// The entry of one member, and its digest: the xxh3-128 hash of the node's ID and the entry.
 #[derive(Clone, Debug)]
 struct Entry {
     digest: u128,
+    features: Features,
     member: Arc<Member>,
 }
 
 impl Entry {
-    fn new(node: NodeId, member: Member) -> Self {
-        Self { digest: canonical::digest(&(node, &member)), member: Arc::new(member) }
+    fn new(node: NodeId, member: Arc<Member>) -> Self {
+        Self {
+            digest: canonical::digest(&(node, &member)),
+            features: member.contact.value.features(),
+            member,
+        }
     }
 }
 
@@ -42,89 +53,105 @@ impl PartialEq for Entry {
 
 impl Members {
     pub fn len(&self) -> usize {
-        self.by_id.len()
+        self.entries.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.by_id.is_empty()
+        self.entries.is_empty()
     }
 
     pub fn has_gone(&self) -> bool {
-        self.gone_count > 0
+        self.roster.remaining.len() < self.len()
     }
 
+    #[inline]
     pub fn get(&self, node: &NodeId) -> Option<&Member> {
-        self.by_id.get(node).map(|entry| entry.member.as_ref())
+        self.roster.statuses.position(*node).ok().map(|at| self.entries[at].member.as_ref())
     }
 
     pub fn contains_key(&self, node: &NodeId) -> bool {
-        self.by_id.contains_key(node)
+        self.roster.statuses.contains(*node)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = (&NodeId, &Member)> {
-        self.by_id.iter().map(|(node, entry)| (node, entry.member.as_ref()))
+        self.keys().zip(self.values())
     }
 
     pub fn keys(&self) -> impl Iterator<Item = &NodeId> {
-        self.by_id.keys()
+        self.roster.statuses.entries().iter().map(|(node, _)| node)
     }
 
     pub fn values(&self) -> impl Iterator<Item = &Member> {
-        self.by_id.values().map(|entry| entry.member.as_ref())
+        self.entries.iter().map(|entry| entry.member.as_ref())
+    }
+
+    pub(crate) fn roster(&self) -> &Arc<Roster> {
+        &self.roster
+    }
+
+    pub(super) fn all_active_announce(&self, feature: Feature) -> bool {
+        let mut all = self.roster.statuses.entries().iter().zip(self.entries.iter());
+        all.all(|((_, status), entry)| !status.is_active() || entry.features.contains(feature))
     }
 
     /// Creates the entry of `node` first if there is none.
     pub fn update(&mut self, node: NodeId, change: impl FnOnce(&mut Member)) {
         let mut member = self.get(&node).cloned().unwrap_or_default();
         change(&mut member);
-        self.put(node, Entry::new(node, member));
+        self.put([(node, Entry::new(node, Arc::new(member)))]);
     }
 
-    fn put(&mut self, node: NodeId, entry: Entry) {
-        self.gone_count += usize::from(entry.member.status.is_gone());
-        self.digest_sum = self.digest_sum.wrapping_add(entry.digest);
-        if let Some(before) = Arc::make_mut(&mut self.by_id).insert(node, entry) {
-            self.gone_count -= usize::from(before.member.status.is_gone());
-            self.digest_sum = self.digest_sum.wrapping_sub(before.digest);
+    /// The `changes` must be in the order of their nodes.
+    fn put(&mut self, changes: impl IntoIterator<Item = (NodeId, Entry)>) {
+        let entries = Arc::make_mut(&mut self.entries);
+        let (mut added, mut has_new_status) = (Vec::new(), false);
+        for (node, entry) in changes {
+            self.digest_sum = self.digest_sum.wrapping_add(entry.digest);
+            match self.roster.statuses.position(node) {
+                Ok(known) => {
+                    has_new_status |= self.roster.statuses.entries()[known].1 != entry.member.status;
+                    let before = core::mem::replace(&mut entries[known + added.len()], entry);
+                    self.digest_sum = self.digest_sum.wrapping_sub(before.digest);
+                }
+                Err(earlier) => {
+                    entries.insert(earlier + added.len(), entry);
+                    added.push(node);
+                }
+            }
+        }
+        if has_new_status || !added.is_empty() {
+            added.extend(self.roster.statuses.nodes());
+            added.sort();
+            let statuses = added.into_iter().zip(entries.iter().map(|entry| entry.member.status));
+            self.roster = Arc::new(Roster::new(statuses.collect()));
         }
     }
 
     pub fn merge(&mut self, other: &Self) {
-        if Arc::ptr_eq(&self.by_id, &other.by_id) {
+        let (mut changes, mut added, mut self_has_more) = (Vec::new(), 0, false);
+        for (node, ours, theirs) in other.differences(self) {
+            // If possible, share one copy of the entry instead of creating a third one.
+            match ours.map(|ours| ours.member.as_ref()) {
+                Some(ours) if ours.covers(&theirs.member) => self_has_more = true,
+                Some(ours) if !theirs.member.covers(ours) => {
+                    self_has_more = true;
+                    let mut merged = ours.clone();
+                    merged.merge(&theirs.member);
+                    changes.push((node, Cow::Owned(Entry::new(node, Arc::new(merged)))));
+                }
+                _ => {
+                    added += usize::from(ours.is_none());
+                    changes.push((node, Cow::Borrowed(theirs)));
+                }
+            }
+        }
+        if changes.is_empty() {
             return;
         }
-        let (mut changes, mut other_has_more, mut self_has_more) = (Vec::new(), false, false);
-        let mut own = self.by_id.iter().peekable();
-        for (node, theirs) in other.by_id.iter() {
-            while own.next_if(|(known, _)| *known < node).is_some() {
-                self_has_more = true;
-            }
-            let Some((_, ours)) = own.next_if(|(known, _)| *known == node) else {
-                changes.push((*node, theirs.clone()));
-                other_has_more = true;
-                continue;
-            };
-            if ours == theirs {
-                continue;
-            }
-            // If possible, share one copy of the entry instead of creating a third one.
-            if ours.member.covers(&theirs.member) {
-                self_has_more = true;
-            } else if theirs.member.covers(&ours.member) {
-                other_has_more = true;
-                changes.push((*node, theirs.clone()));
-            } else {
-                (other_has_more, self_has_more) = (true, true);
-                let mut merged = Member::clone(&ours.member);
-                merged.merge(&theirs.member);
-                changes.push((*node, Entry::new(*node, merged)));
-            }
-        }
-        self_has_more |= own.next().is_some();
-        if other_has_more && !self_has_more {
+        if self_has_more || self.len() + added > other.len() {
+            self.put(changes.into_iter().map(|(node, entry)| (node, entry.into_owned())));
+        } else {
             *self = other.clone();
-        } else if other_has_more {
-            changes.into_iter().for_each(|(node, entry)| self.put(node, entry));
         }
     }
 
@@ -134,19 +161,30 @@ impl Members {
         &'a self,
         before: &'a Self,
     ) -> impl Iterator<Item = (NodeId, Option<&'a Member>, &'a Member)> {
-        let mut earlier = before.by_id.iter().peekable();
-        self.by_id.iter().filter_map(move |(node, now)| {
-            let known = earlier.next_if(|(known, _)| *known == node).map(|(_, entry)| entry);
-            let is_new = known != Some(now);
-            is_new.then(|| (*node, known.map(|known| known.member.as_ref()), now.member.as_ref()))
-        })
+        self.differences(before)
+            .map(|(node, known, now)| (node, known.map(|known| known.member.as_ref()), now.member.as_ref()))
+    }
+
+    /// Returns the entries that `other` lacks, each behind the one that `other` has for the same node.
+    fn differences<'a, 'b>(
+        &'a self,
+        other: &'b Self,
+    ) -> impl Iterator<Item = (NodeId, Option<&'b Entry>, &'a Entry)> {
+        let entries = if Arc::ptr_eq(&self.entries, &other.entries) { &[] } else { &self.entries[..] };
+        entries.iter().enumerate().filter(|(at, own)| other.entries.get(*at) != Some(own)).filter_map(
+            |(at, own)| {
+                let (node, _) = self.roster.statuses.entries()[at];
+                let theirs = other.roster.statuses.position(node).ok().map(|at| &other.entries[at]);
+                (theirs != Some(own)).then_some((node, theirs, own))
+            },
+        )
     }
 }
 
 impl PartialEq for Members {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.by_id, &other.by_id)
-            || (self.digest_sum == other.digest_sum && self.by_id == other.by_id)
+        Arc::ptr_eq(&self.entries, &other.entries)
+            || (self.digest_sum == other.digest_sum && self.entries == other.entries)
     }
 }
 
@@ -169,14 +207,20 @@ impl Index<&NodeId> for Members {
     type Output = Member;
 
     fn index(&self, node: &NodeId) -> &Member {
-        &self.by_id[node].member
+        self.get(node).expect("the node has an entry")
     }
 }
 
 impl FromIterator<(NodeId, Member)> for Members {
     fn from_iter<I: IntoIterator<Item = (NodeId, Member)>>(members: I) -> Self {
-        let mut all = Self::default();
-        members.into_iter().for_each(|(node, member)| all.put(node, Entry::new(node, member)));
+        let (mut all, mut last) = (Self::default(), Arc::new(Member::default()));
+        all.put(BTreeMap::from_iter(members).into_iter().map(|(node, member)| {
+            // Founders begin with equal entries, and share one copy.
+            if *last != member {
+                last = Arc::new(member);
+            }
+            (node, Entry::new(node, Arc::clone(&last)))
+        }));
         all
     }
 }
@@ -211,7 +255,7 @@ mod tests {
             [usize::from(number % 4)]
     }
 
-    /// Builds the same table again from its entries, so that the sum and the count are computed anew.
+    /// Builds the same table again from its entries, so that the sum and the roster are computed anew.
     fn rebuild(members: &Members) -> Members {
         members.iter().map(|(node, member)| (*node, member.clone())).collect()
     }
@@ -223,10 +267,11 @@ mod tests {
     }
 
     cartwheel_laws::laws! {
-        fn the_cached_sum_and_count_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
+        fn the_cached_sum_and_roster_match_the_entries(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {
             let both = merge(&members(&a), &members(&b));
-            let gone = both.values().filter(|member| member.status.is_gone()).count();
-            both.digest_sum == rebuild(&both).digest_sum && both == rebuild(&both) && both.gone_count == gone
+            let active = both.iter().filter(|(_, member)| member.status.is_active()).map(|(node, _)| node);
+            both.digest_sum == rebuild(&both).digest_sum && both == rebuild(&both)
+                && both.roster == rebuild(&both).roster && active.eq(&both.roster.active)
         }
 
         fn merging_tables_merges_each_entry(a: Vec<(u8, u8)>, b: Vec<(u8, u8)>) -> bool {

@@ -167,14 +167,11 @@ impl StartupCheck {
     /// Checks whether every reachable member has reported what it remembers of this store and of the cluster, or the
     /// time to wait for them is up. In a large cluster, [`PEERS_ASKED_MAX`] members are enough.
     pub fn has_heard_enough(&self, env: &Env, now: Instant) -> bool {
-        let others =
-            env.cluster.active().filter(|node| *node != env.config.node && !env.is_unavailable(*node));
-        let (mut others_count, mut answered) = (0, 0);
-        for node in others {
-            others_count += 1;
-            answered += usize::from(self.answers.contains_key(&node) && self.compared_with.contains(&node));
-        }
-        answered >= others_count.min(PEERS_ASKED_MAX) || self.is_time_up(env, now)
+        let is_awaited = |node: &NodeId| *node != env.config.node && !env.is_unavailable(*node);
+        let needed = env.cluster.active().filter(is_awaited).take(PEERS_ASKED_MAX).count();
+        let compared = self.answers.keys().filter(|node| self.compared_with.contains(node));
+        let answered = compared.filter(|node| env.cluster.is_active(**node) && is_awaited(node)).count();
+        answered >= needed || self.is_time_up(env, now)
     }
 
     pub fn is_time_up(&self, env: &Env, now: Instant) -> bool {

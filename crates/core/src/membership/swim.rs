@@ -47,6 +47,7 @@ use self::codec::{PACKET_BYTES_MAX, Packet, SwimCodec};
 use self::identity::Identity;
 use crate::id::NodeId;
 use crate::invariants::ends;
+use crate::node_map::NodeMap;
 use crate::time::Instant;
 
 /// k: the number of other nodes that are asked to probe a node that does not answer. This value and the next two are
@@ -129,7 +130,8 @@ pub(crate) struct Swim {
     /// T': each node probes one other node per interval, and tries to reach one of the members that it considers down.
     interval: Duration,
     foca: Foca<Identity, SwimCodec, ChaCha8Rng, NoCustomBroadcast>,
-    members: BTreeSet<NodeId>,
+    /// Each member comes with the place at which the list of `foca` last had it.
+    members: NodeMap<usize>,
     down: BTreeSet<NodeId>,
     /// The last down member to which this node has announced itself. The down members take turns.
     last_announced_to: NodeId,
@@ -146,7 +148,7 @@ impl Swim {
             me,
             interval,
             foca: Foca::new(identity, foca_config(interval, 1), ChaCha8Rng::from_seed(seed), SwimCodec),
-            members: BTreeSet::new(),
+            members: NodeMap::default(),
             down: BTreeSet::new(),
             last_announced_to: me,
             is_announcing: false,
@@ -156,12 +158,12 @@ impl Swim {
 
     /// `members` may include this node. News about all other nodes is ignored from now on.
     pub fn set_members(&mut self, now: Instant, members: &[NodeId], out: &mut Vec<SwimEffect>) {
-        let members: BTreeSet<NodeId> = members.iter().copied().filter(|&node| node != self.me).collect();
-        let left: Vec<NodeId> = self.members.difference(&members).copied().collect();
-        let joined: Vec<NodeId> = members.difference(&self.members).copied().collect();
-        let first = self.members.is_empty();
+        let members: NodeMap<_> = members.iter().filter(|it| **it != self.me).map(|it| (*it, 0)).collect();
+        let left: Vec<NodeId> = self.members.nodes().filter(|node| !members.contains(*node)).collect();
+        let joined: Vec<NodeId> = members.nodes().filter(|node| !self.members.contains(*node)).collect();
+        let first = self.members.entries().is_empty();
         self.members = members;
-        let config = foca_config(self.interval, self.members.len() + 1);
+        let config = foca_config(self.interval, self.members.entries().len() + 1);
         self.foca.set_config(config).expect("the probe intervals are unchanged");
         for node in left {
             self.forget(now, node, out);
@@ -250,9 +252,9 @@ impl Swim {
 
     /// Announces this boot to a few members. They reply with the members that they know.
     fn announce_boot(&mut self, now: Instant, out: &mut Vec<SwimEffect>) {
-        let after_me = self.members.range((Bound::Excluded(self.me), Bound::Unbounded));
-        let around = after_me.chain(self.members.range(..self.me));
-        let first_peers: Vec<NodeId> = around.copied().take(INDIRECT_PROBES.get()).collect();
+        let after_me = self.members.nodes().filter(|node| *node > self.me);
+        let around = after_me.chain(self.members.nodes().filter(|node| *node < self.me));
+        let first_peers: Vec<NodeId> = around.take(INDIRECT_PROBES.get()).collect();
         for node in first_peers {
             self.announce(now, node, out);
         }
@@ -289,6 +291,17 @@ impl Swim {
         self.foca.iter_membership_state().map(|member| *member.id()).find(|identity| identity.node == node)
     }
 
+    /// Returns `None` if `node` is no member. `foca` shuffles its list once in each round of probes, and all places are then noted anew.
+    fn known_member(&mut self, node: NodeId) -> Option<&Member<Identity>> {
+        let list = || self.foca.iter_membership_state();
+        if list().nth(*self.members.get(node)?).is_none_or(|known| known.id().node != node) {
+            for (at, known) in list().enumerate() {
+                self.members.get_mut(known.id().node).into_iter().for_each(|place| *place = at);
+            }
+        }
+        list().nth(*self.members.get(node)?)
+    }
+
     /// Checks whether a packet comes from a member, is addressed to this node, and does not concern an unknown node.
     fn concerns_only_members(&self, from: NodeId, packet: &Packet) -> bool {
         let about = match packet.header.message {
@@ -300,8 +313,8 @@ impl Swim {
         };
         packet.header.src.node == from
             && packet.header.dst.node == self.me
-            && self.members.contains(&from)
-            && self.members.contains(&about)
+            && self.members.contains(from)
+            && self.members.contains(about)
     }
 
     /// Answers the probe of an unknown node, which may be a member in a newer or older ring than this node's. Without
@@ -338,15 +351,16 @@ impl Swim {
         }
     }
 
-    /// Keeps only news about members, and at most one piece of news about the current identity of this node. That one
+    /// Keeps only fresh news about members, and at most one piece of news about the current identity of this node. That one
     /// may make the node change its identity. A second one would then be about an earlier identity, which `foca` would
     /// take for another node.
-    fn filter_news(&self, news: &mut Vec<Member<Identity>>) {
+    fn filter_news(&mut self, news: &mut Vec<Member<Identity>>) {
         let me = *self.foca.identity();
         let mut has_own_news = false;
-        news.retain(|news| {
-            let repeated = *news.id() == me && core::mem::replace(&mut has_own_news, true);
-            !repeated && (*news.id() == me || self.members.contains(&news.id().node))
+        news.retain(|news| match *news.id() == me {
+            true => !core::mem::replace(&mut has_own_news, true),
+            // Most news is old, and `foca` would search all members for each piece.
+            false => self.known_member(news.id().node).is_some_and(|known| known != news),
         });
     }
 
@@ -360,7 +374,7 @@ impl Swim {
 
     pub fn check_invariants(&self, may_have_timer: impl Fn(SwimTimer) -> bool) {
         for node in ends(&self.down) {
-            assert!(self.members.contains(node), "a node is down but is no member");
+            assert!(self.members.contains(*node), "a node is down but is no member");
         }
         if self.is_announcing {
             assert!(
@@ -386,7 +400,7 @@ struct Effects<'a> {
     now: Instant,
     interval: Duration,
     me: Identity,
-    members: &'a BTreeSet<NodeId>,
+    members: &'a NodeMap<usize>,
     down: &'a mut BTreeSet<NodeId>,
     out: &'a mut Vec<SwimEffect>,
 }
@@ -415,7 +429,7 @@ impl foca::Runtime<Identity> for Effects<'_> {
                 }
             }
             Notification::MemberDown(&Identity { node, .. }) => {
-                if self.members.contains(&node) && self.down.insert(node) {
+                if self.members.contains(node) && self.down.insert(node) {
                     self.out.push(SwimEffect::Down(node));
                 }
             }
@@ -429,7 +443,7 @@ impl foca::Runtime<Identity> for Effects<'_> {
 
     fn send_to(&mut self, to: Identity, data: &[u8]) {
         let is_groundless = Packet::is_down_notice(data) && !self.down.contains(&to.node);
-        if self.members.contains(&to.node) && !is_groundless {
+        if self.members.contains(to.node) && !is_groundless {
             self.out.push(SwimEffect::Send { to: to.node, payload: Bytes::copy_from_slice(data) });
         }
     }

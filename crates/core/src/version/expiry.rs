@@ -98,6 +98,15 @@ impl Siblings {
     /// Returns this state with what `other` knows about the expiry of its versions. A copy lacks its expiry if it has passed
     /// through a release that does not know the field.
     pub(super) fn with_expiries_of(&self, other: &Self) -> Self {
+        let is_known = |ours: &Version| {
+            other.by_dot(ours.dot).is_none_or(|theirs| {
+                let is_tombstone = |version: &Version| matches!(version.value, Value::Tombstone);
+                ours.expiry <= theirs.expiry && (is_tombstone(ours) || !is_tombstone(theirs))
+            })
+        };
+        if self.versions().iter().all(is_known) {
+            return self.clone();
+        }
         self.map(|ours| match other.by_dot(ours.dot) {
             Some(theirs) => Version {
                 expiry: ours.expiry.min(theirs.expiry),

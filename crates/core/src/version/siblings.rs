@@ -3,6 +3,7 @@ mod tests;
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::hash::Hash;
 
 use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
@@ -11,6 +12,7 @@ use super::context::Context;
 use super::dot::{Actor, Dot};
 use super::expiry::Expiry;
 use super::vector::VersionVector;
+use crate::canonical::CanonicalBytes;
 use crate::datatype::DataType;
 use crate::id::RequestId;
 use crate::time::WallTime;
@@ -126,8 +128,10 @@ impl Siblings {
 
     pub fn digest(&self) -> Digest {
         if self.has_expiry() {
-            let versions = self.versions().iter().map(|version| (version.dot, version.expiry_state()));
-            return Digest(crate::canonical::digest(&versions.collect::<Vec<_>>()));
+            let mut bytes = CanonicalBytes::with_capacity(256);
+            self.0.len().hash(&mut bytes);
+            self.0.iter().for_each(|version| (version.dot, version.expiry_state()).hash(&mut bytes));
+            return Digest(xxh3_128(bytes.as_slice()));
         }
         if let [version] = self.versions() {
             return Digest(xxh3_128(&version.dot.to_bytes()));

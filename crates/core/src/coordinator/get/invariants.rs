@@ -13,7 +13,7 @@ impl Gets {
     }
 
     pub fn check_invariants(&self, node: &Inspection) {
-        for (op, get) in ends(&self.running) {
+        for (op, get) in ends(self.running.iter()) {
             get.check_invariants(node, *op);
         }
     }

@@ -379,7 +379,7 @@ fn random_packets_break_no_invariant() {
             }
         }
         let known = swim.foca.iter_membership_state().map(|member| member.id().node);
-        swim.down().eq(down) && known.collect::<BTreeSet<_>>() == swim.members
+        swim.down().eq(down) && swim.members.nodes().eq(known.collect::<BTreeSet<_>>())
     }
     cartwheel_laws::checker().tests(2_000).quickcheck(is_lawful as fn(Vec<AnyPacket>) -> bool);
 }

@@ -188,7 +188,7 @@ impl Simulator<'_> {
                 }
             }
         }
-        drop(outbox.drain());
+        outbox.clear();
         if starts_over {
             self.agenda
                 .schedule_at(self.agenda.now(), Event::StartOver { node, start: self.nodes[node].starts });

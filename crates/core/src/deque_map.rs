@@ -1,0 +1,94 @@
+//! Provides an ordered map whose keys come and go near its ends, as the ids of operations in progress do.
+
+use alloc::collections::VecDeque;
+
+/// A change takes time in proportion to its distance from the nearer end, so large values belong in a box.
+#[derive(Debug)]
+pub(crate) struct DequeMap<K, V>(VecDeque<(K, V)>);
+
+impl<K, V> Default for DequeMap<K, V> {
+    fn default() -> Self {
+        Self(VecDeque::new())
+    }
+}
+
+impl<K: Ord, V> DequeMap<K, V> {
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub fn contains_key(&self, key: &K) -> bool {
+        self.position(key).is_ok()
+    }
+
+    pub fn get(&self, key: &K) -> Option<&V> {
+        self.position(key).ok().map(|at| &self.0[at].1)
+    }
+
+    pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
+        self.position(key).ok().map(|at| &mut self.0[at].1)
+    }
+
+    #[inline]
+    pub fn insert(&mut self, key: K, value: V) {
+        match self.position(&key) {
+            Ok(at) => self.0[at].1 = value,
+            Err(at) if at == self.len() => self.0.push_back((key, value)),
+            Err(at) => self.0.insert(at, (key, value)),
+        }
+    }
+
+    #[inline]
+    pub fn remove(&mut self, key: &K) -> Option<V> {
+        let entry = match self.position(key).ok()? {
+            0 => self.0.pop_front(),
+            at => self.0.remove(at),
+        };
+        entry.map(|(_, value)| value)
+    }
+
+    pub fn retain(&mut self, mut keep: impl FnMut(&V) -> bool) {
+        self.0.retain(|(_, value)| keep(value));
+    }
+
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> {
+        self.0.iter().map(|(key, value)| (key, value))
+    }
+
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &V> {
+        self.0.iter().map(|(_, value)| value)
+    }
+
+    #[inline]
+    fn position(&self, key: &K) -> Result<usize, usize> {
+        match (self.0.front(), self.0.back()) {
+            (Some((first, _)), _) if first == key => Ok(0),
+            (_, Some((last, _))) if last == key => Ok(self.len() - 1),
+            (_, Some((last, _))) if last > key => self.0.binary_search_by(|(other, _)| other.cmp(key)),
+            _ => Err(self.len()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    cartwheel_laws::laws! {
+        fn the_map_behaves_like_a_tree(steps: Vec<(u8, Option<u8>)>) -> bool {
+            let (mut map, mut model) = (DequeMap::default(), BTreeMap::new());
+            steps.into_iter().all(|(key, value)| {
+                let key = key % 16;
+                assert_eq!(map.get(&key), model.get(&key));
+                match value {
+                    Some(value) => _ = (map.insert(key, value), model.insert(key, value)),
+                    None => assert_eq!(map.remove(&key), model.remove(&key)),
+                }
+                map.iter().eq(&model)
+            })
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Keeps the list of the nodes with which a node gossips, so that a round takes the same time in a cluster of any size.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use crate::config::Config;
+use crate::id::NodeId;
+use crate::membership::members::{Members, Roster};
+
+#[derive(Debug, Default)]
+pub(super) struct Peers {
+    /// The list was made from this roster.
+    roster: Option<Arc<Roster>>,
+    nodes: Vec<NodeId>,
+}
+
+impl Peers {
+    /// Returns the other nodes that have not gone, and then the founders that `members` lacks.
+    pub fn update(&mut self, members: &Members, config: &Config) -> &[NodeId] {
+        let roster = members.roster();
+        if self.roster.as_ref() != Some(roster) {
+            let named = config.founders.iter().filter(|node| !members.contains_key(node));
+            self.nodes =
+                roster.remaining.iter().chain(named).copied().filter(|it| *it != config.node).collect();
+        }
+        self.roster = Some(Arc::clone(roster));
+        &self.nodes
+    }
+
+    /// Takes up to `count` steps of a Fisher-Yates shuffle, and undoes them.
+    pub fn choose(&mut self, count: usize, mut random: impl FnMut() -> u64) -> Vec<NodeId> {
+        let places = (0..self.nodes.len()).rev().take(count);
+        let swaps: Vec<_> = places.map(|last| ((random() % (last as u64 + 1)) as usize, last)).collect();
+        swaps.iter().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+        let chosen = swaps.iter().map(|&(_, last)| self.nodes[last]).collect();
+        swaps.iter().rev().for_each(|&(drawn, last)| self.nodes.swap(drawn, last));
+        chosen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeSet;
+
+    use super::*;
+
+    cartwheel_laws::laws! {
+        fn a_choice_has_distinct_peers_and_leaves_the_list_as_it_was(peers: u8, count: u8, draws: Vec<u64>) -> bool {
+            let nodes: Vec<NodeId> = (0..u64::from(peers % 8)).map(NodeId).collect();
+            let (count, mut draws) = (usize::from(count % 8), draws.into_iter());
+            let mut peers = Peers { roster: None, nodes: nodes.clone() };
+            let chosen = BTreeSet::from_iter(peers.choose(count, || draws.next().unwrap_or(0)));
+            chosen.len() == count.min(nodes.len()) && peers.nodes == nodes
+        }
+    }
+}

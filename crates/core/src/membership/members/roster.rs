@@ -1,0 +1,35 @@
+//! Lists the nodes of a cluster by their status. Statuses rarely change, so many states of a cluster share one roster.
+
+use alloc::vec::Vec;
+
+use crate::id::NodeId;
+use crate::membership::MemberStatus;
+use crate::node_map::NodeMap;
+
+/// Each list is in the order of the IDs.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct Roster {
+    pub statuses: NodeMap<MemberStatus>,
+    pub remaining: Vec<NodeId>,
+    pub active: Vec<NodeId>,
+    pub claimants: Vec<NodeId>,
+}
+
+impl Roster {
+    pub fn new(statuses: NodeMap<MemberStatus>) -> Self {
+        let list = |is_listed: fn(MemberStatus) -> bool| {
+            statuses
+                .entries()
+                .iter()
+                .filter(|(_, status)| is_listed(*status))
+                .map(|(node, _)| *node)
+                .collect()
+        };
+        Self {
+            remaining: list(|status| !status.is_gone()),
+            active: list(MemberStatus::is_active),
+            claimants: list(|status| status == MemberStatus::Member),
+            statuses,
+        }
+    }
+}
