@@ -17,8 +17,11 @@
 
 mod counter;
 mod deferred;
+mod difference;
 mod dots;
+mod form;
 mod hll;
+mod large;
 #[cfg(test)]
 mod laws;
 mod map;
@@ -31,12 +34,15 @@ mod size;
 #[cfg(test)]
 mod tests;
 
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use self::dots::DotStore;
+use self::form::Form;
 #[expect(deprecated, reason = "programs for earlier releases use the old names")]
 #[doc(hidden)]
 pub use crate::former_names::{Deferred, Held, Recent, Removed};
@@ -45,7 +51,9 @@ use crate::version::{Dot, VersionVector};
 
 pub use counter::{Count, Counter, REQUESTS_MAX, RecentRequest};
 pub use deferred::{DeferredRemovals, Removal, RemovalTarget};
+pub use difference::Difference;
 pub use dots::DotSet;
+pub use form::SMALL_BYTES_MAX;
 pub use hll::{Hll, PRECISION_DEFAULT, PRECISION_MAX, PRECISION_MIN};
 pub use map::{Entry, Field, FieldKind, FieldValue, Map};
 pub use merged_value::MergedValue;
@@ -62,7 +70,7 @@ pub const DEFERRED_MAX: usize = 1_024;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DataType {
     clock: VersionVector,
-    state: State,
+    state: Form,
     deferred: DeferredRemovals,
 }
 
@@ -97,12 +105,12 @@ impl DataType {
             Kind::Hll => State::Hll(Hll::new(PRECISION_MAX)),
             Kind::GSet => State::GSet(BTreeSet::new()),
         };
-        Self { clock: VersionVector::EMPTY, state, deferred: DeferredRemovals::default() }
+        Self { clock: VersionVector::EMPTY, state: Form::Small(state), deferred: DeferredRemovals::default() }
     }
 
     /// Creates a value that came from a peer or a disk.
     pub fn from_parts(clock: VersionVector, state: State, deferred: DeferredRemovals) -> Self {
-        Self { clock, state, deferred }
+        Self { clock, state: Form::of(state), deferred }
     }
 
     /// Returns all dots that this value knows, including those of removed elements.
@@ -110,8 +118,34 @@ impl DataType {
         &self.clock
     }
 
+    /// A [large](Self::is_large) value builds its state at the first call, and then needs twice the memory.
     pub fn state(&self) -> &State {
-        &self.state
+        match &self.state {
+            Form::Small(state) => state,
+            Form::Large(large) => large.state(),
+        }
+    }
+
+    /// Unlike [`state`](Self::state), this adds nothing to the memory of a large value.
+    pub fn to_state(&self) -> Cow<'_, State> {
+        self.state.to_state()
+    }
+
+    /// Returns the elements of a set in order, with their dots. It copies nothing. Other kinds have no elements.
+    pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
+        let elements: Box<dyn Iterator<Item = _>> = match &self.state {
+            Form::Large(large) => Box::new(large.elements()),
+            Form::Small(State::Set(set)) => Box::new(set.0.iter().map(|(it, dots)| (&it[..], dots.dots()))),
+            Form::Small(State::GSet(set)) => Box::new(set.iter().map(|it| (&it[..], &[][..]))),
+            Form::Small(_) => Box::new(core::iter::empty()),
+        };
+        elements
+    }
+
+    /// Checks whether this is a set or a map beyond [`SMALL_BYTES_MAX`]. The copies of such a value share the content that they have
+    /// in common, so its changes, merges and comparisons cost only what differs.
+    pub fn is_large(&self) -> bool {
+        matches!(self.state, Form::Large(_))
     }
 
     /// Returns the removes that wait for missing dots.
@@ -120,30 +154,19 @@ impl DataType {
     }
 
     pub fn kind(&self) -> Kind {
-        match &self.state {
-            State::Counter(_) => Kind::Counter,
-            State::Set(_) => Kind::Set,
-            State::Map(_) => Kind::Map,
-            State::Hll(_) => Kind::Hll,
-            State::GSet(_) => Kind::GSet,
-        }
+        self.state.kind()
     }
 
     /// Merges two values of the same kind. The operation is commutative, associative and idempotent. If the kinds
     /// differ, the function returns this value without a change.
     #[must_use]
     pub fn merge(&self, other: &Self) -> Self {
-        let (own_clock, other_clock) = (&self.clock, &other.clock);
-        let state = match (&self.state, &other.state) {
-            (State::Counter(a), State::Counter(b)) => State::Counter(a.merge(own_clock, b, other_clock)),
-            (State::Set(a), State::Set(b)) => State::Set(a.merge(own_clock, b, other_clock)),
-            (State::Map(a), State::Map(b)) => State::Map(a.merge(own_clock, b, other_clock)),
-            (State::Hll(a), State::Hll(b)) => State::Hll(a.merge(b)),
-            (State::GSet(a), State::GSet(b)) => State::GSet(a.union(b).cloned().collect()),
-            _ => return self.clone(),
-        };
-        let mut clock = own_clock.clone();
-        clock.join(other_clock);
+        if self.kind() != other.kind() {
+            return self.clone();
+        }
+        let state = self.state.merge(&self.clock, &other.state, &other.clock);
+        let mut clock = self.clock.clone();
+        clock.join(&other.clock);
         let mut merged = Self { clock, state, deferred: self.deferred.clone() };
         merged.deferred.join(&other.deferred);
         merged.apply_deferred();
@@ -154,12 +177,7 @@ impl DataType {
     /// Values that only grow keep their content. The dots of the deletes themselves (`tombstones`) are only added to
     /// the clock.
     pub(crate) fn delete(&mut self, seen: &VersionVector, tombstones: &[Dot]) {
-        match &mut self.state {
-            State::Counter(counter) => counter.remove_dots(seen),
-            State::Set(set) => set.remove_dots(seen),
-            State::Map(map) => map.remove_dots(seen),
-            State::Hll(_) | State::GSet(_) => {}
-        }
+        self.state.change(|selection| selection.add_written_by(seen), |state| state.remove_dots(seen));
         self.clock.join(seen);
         tombstones.iter().for_each(|&dot| self.clock.insert(dot));
         self.apply_deferred();
@@ -184,17 +202,8 @@ impl DataType {
         }
         let seen = mutation.context.as_ref().map(|context| &context.0);
         let mut run = OpRun { dot, request, seen, path: Vec::new(), deferred: Vec::new() };
-        match (&mut self.state, &mutation.op) {
-            (State::Counter(counter), Op::Counter(amount)) => counter.increment(dot, request, *amount),
-            (State::Set(set), Op::Set(op)) => run.change_set(set, op)?,
-            (State::Map(map), Op::Map(op)) => run.change_map(map, op)?,
-            (State::Hll(hll), Op::Hll { precision, adds }) => {
-                *hll = hll.reduced(*precision);
-                adds.iter().for_each(|element| hll.add(element));
-            }
-            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
-            _ => {}
-        }
+        let op = &mutation.op;
+        self.state.change(|selection| selection.add_op(op), |state| run.change(state, op))?;
         self.deferred.remove_arrived(&self.clock, foreign);
         let missing = deferred::missing(seen.map_or(&[], VersionVector::entries), &self.clock, foreign);
         if !missing.is_empty() && !run.deferred.is_empty() {
@@ -222,41 +231,100 @@ impl DataType {
 
     /// Applies the deferred removes to elements that have arrived since, and deletes the completed ones.
     fn apply_deferred(&mut self) {
-        for (seen, Removal { path, removed }) in self.deferred.removals() {
-            match (&mut self.state, removed) {
-                (State::Set(set), RemovalTarget::Element(element)) => set.remove_known(element, &seen),
-                (State::Map(map), removed) => map.remove_known(path, removed, &seen),
-                _ => {}
-            }
+        if self.deferred.is_empty() {
+            return;
         }
+        let removals = || self.deferred.removals();
+        self.state.change(
+            |selection| removals().for_each(|(_, removal)| selection.add_removal(removal)),
+            |state| removals().for_each(|(seen, removal)| state.remove_known(removal, &seen)),
+        );
         self.deferred.remove_completed(&self.clock);
     }
 
     /// Returns the size of the content in bytes: elements, field names, assigned values and counts.
     pub fn value_bytes(&self) -> u64 {
         match &self.state {
-            State::Counter(counter) => counter.value_bytes(),
-            State::Set(set) => set.elements().map(|element| element.len() as u64).sum(),
-            State::Map(map) => map.value_bytes(),
-            State::Hll(hll) => hll.registers().len() as u64,
-            State::GSet(set) => set.iter().map(|element| element.len() as u64).sum(),
+            Form::Large(large) => large.totals().value_bytes,
+            Form::Small(State::Counter(counter)) => counter.value_bytes(),
+            Form::Small(State::Set(set)) => set.elements().map(|element| element.len() as u64).sum(),
+            Form::Small(State::Map(map)) => map.value_bytes(),
+            Form::Small(State::Hll(hll)) => hll.registers().len() as u64,
+            Form::Small(State::GSet(set)) => set.iter().map(|element| element.len() as u64).sum(),
         }
     }
 
     /// Returns a copy in which `convert` has replaced every element and every assigned value, but no field name.
     #[must_use]
     pub fn with_values(&self, convert: &dyn Fn(&Bytes) -> Bytes) -> Self {
-        let state = match &self.state {
+        let state = match &*self.to_state() {
             State::Set(set) => State::Set(set.with_values(convert)),
             State::Map(map) => State::Map(map.with_values(convert)),
             State::GSet(set) => State::GSet(set.iter().map(convert).collect()),
-            State::Counter(_) | State::Hll(_) => self.state.clone(),
+            state @ (State::Counter(_) | State::Hll(_)) => state.clone(),
         };
-        Self { clock: self.clock.clone(), state, deferred: self.deferred.with_values(convert) }
+        Self::from_parts(self.clock.clone(), state, self.deferred.with_values(convert))
+    }
+}
+
+impl State {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Counter(_) => Kind::Counter,
+            Self::Set(_) => Kind::Set,
+            Self::Map(_) => Kind::Map,
+            Self::Hll(_) => Kind::Hll,
+            Self::GSet(_) => Kind::GSet,
+        }
+    }
+
+    fn merge(&self, clock: &VersionVector, other: &Self, other_clock: &VersionVector) -> Self {
+        match (self, other) {
+            (Self::Counter(a), Self::Counter(b)) => Self::Counter(a.merge(clock, b, other_clock)),
+            (Self::Set(a), Self::Set(b)) => Self::Set(a.merge(clock, b, other_clock)),
+            (Self::Map(a), Self::Map(b)) => Self::Map(a.merge(clock, b, other_clock)),
+            (Self::Hll(a), Self::Hll(b)) => Self::Hll(a.merge(b)),
+            (Self::GSet(a), Self::GSet(b)) => Self::GSet(a.union(b).cloned().collect()),
+            _ => self.clone(),
+        }
+    }
+
+    fn remove_dots(&mut self, seen: &VersionVector) {
+        match self {
+            Self::Counter(counter) => counter.remove_dots(seen),
+            Self::Set(set) => set.remove_dots(seen),
+            Self::Map(map) => map.remove_dots(seen),
+            Self::Hll(_) | Self::GSet(_) => {}
+        }
+    }
+
+    fn remove_known(&mut self, Removal { path, removed }: &Removal, seen: &VersionVector) {
+        match (self, removed) {
+            (Self::Set(set), RemovalTarget::Element(element)) => set.remove_known(element, seen),
+            (Self::Map(map), removed) => map.remove_known(path, removed, seen),
+            _ => {}
+        }
     }
 }
 
 impl OpRun<'_> {
+    fn change(&mut self, state: &mut State, op: &Op) -> Result<(), Refusal> {
+        match (state, op) {
+            (State::Counter(counter), Op::Counter(amount)) => {
+                counter.increment(self.dot, self.request, *amount);
+            }
+            (State::Set(set), Op::Set(op)) => self.change_set(set, op)?,
+            (State::Map(map), Op::Map(op)) => self.change_map(map, op)?,
+            (State::Hll(hll), Op::Hll { precision, adds }) => {
+                *hll = hll.reduced(*precision);
+                adds.iter().for_each(|element| hll.add(element));
+            }
+            (State::GSet(set), Op::GSet(adds)) => set.extend(adds.iter().cloned()),
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn change_set(&mut self, set: &mut Set, op: &SetOp) -> Result<(), Refusal> {
         op.adds.iter().for_each(|element| set.add(self.dot, element.clone()));
         for element in &op.removes {

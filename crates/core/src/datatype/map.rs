@@ -49,7 +49,7 @@ pub enum FieldValue {
 }
 
 impl FieldKind {
-    fn empty(self) -> FieldValue {
+    pub(super) fn empty(self) -> FieldValue {
         match self {
             Self::Counter => FieldValue::Counter(Counter::default()),
             Self::Register => FieldValue::Register(Register::default()),
@@ -71,7 +71,7 @@ impl FieldValue {
         }
     }
 
-    fn value_bytes(&self) -> u64 {
+    pub(super) fn value_bytes(&self) -> u64 {
         match self {
             Self::Counter(counter) => counter.value_bytes(),
             Self::Register(register) => register.0.values().map(|value| value.len() as u64).sum(),

@@ -1,18 +1,21 @@
 //! Gives all content of a value one new dot, for an undelete. Under its old dots, a home that still has the tombstone would remove it
 //! with its next change.
 
+use super::form::Form;
 use super::{DataType, FieldValue, Map, Set, State};
 use crate::version::Dot;
 
 impl DataType {
     /// The caller must add `dot` to the clock.
     pub(crate) fn rewrite(&mut self, dot: Dot) {
-        match &mut self.state {
+        let mut state = self.to_state().into_owned();
+        match &mut state {
             State::Counter(counter) => counter.rewrite(dot),
             State::Set(set) => set.rewrite(dot),
             State::Map(map) => map.rewrite(dot),
             State::Hll(_) | State::GSet(_) => {}
         }
+        self.state = Form::of(state);
     }
 }
 

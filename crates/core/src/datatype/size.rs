@@ -1,31 +1,57 @@
 //! Estimates the space that a data type takes in a record, and in memory.
 
-use bytes::Bytes;
+use alloc::vec::Vec;
 
-use super::{Counter, DataType, Field, FieldValue, Map, Removal, RemovalTarget, Set, State};
+use super::form::Form;
+use super::{Counter, DataType, Entry, Field, FieldValue, Map, Removal, RemovalTarget, Set, State};
 
 /// The encoding of an element, a field or a count takes at most about this many bytes beside its content.
 const PART_BYTES: u64 = 24;
 /// A field that is no flag takes over a kilobyte of memory, however small its value is. It counts with this many bytes more, so
-/// that a value takes at most about three times its size in memory.
+/// that a value takes only a few times its size in memory.
 const FIELD_BYTES: u64 = 400;
+const MEMORY_FACTOR: u64 = 3;
+/// A dot of a clock takes at most this many bytes, in memory and encoded.
+const DOT_BYTES: u64 = 64;
 
 impl DataType {
     /// Returns about the size of the value in bytes, without its clock: the content, 24 bytes for each element, field and count,
     /// and 400 more for each field that is no flag. The result does not rise when a part is only written again.
     pub fn size_bytes(&self) -> u64 {
         let state = match &self.state {
-            State::Counter(counter) => of_counter(counter),
-            State::Set(set) => of_set(set),
-            State::Map(map) => of_map(map),
-            State::Hll(hll) => hll.registers().len() as u64,
-            State::GSet(set) => set.iter().map(of_part).sum(),
+            Form::Small(state) => of_state(state),
+            Form::Large(large) => large.totals().size_bytes,
         };
-        state + self.deferred.0.values().flatten().map(of_removal).sum::<u64>()
+        state + self.deferred_bytes()
+    }
+
+    /// Estimates the memory of the value in bytes, as if it shared nothing with other values. The encoding of a
+    /// [large](Self::is_large) value is never longer.
+    pub fn memory_bytes(&self) -> u64 {
+        let state = match &self.state {
+            Form::Small(state) => MEMORY_FACTOR * of_state(state),
+            Form::Large(large) => large.totals().memory_bytes,
+        };
+        let dots = self.clock.entries().len() + self.deferred.0.keys().map(Vec::len).sum::<usize>();
+        state + MEMORY_FACTOR * self.deferred_bytes() + DOT_BYTES * dots as u64
+    }
+
+    fn deferred_bytes(&self) -> u64 {
+        self.deferred.0.values().flatten().map(of_removal).sum()
     }
 }
 
-fn of_part(content: &Bytes) -> u64 {
+pub(super) fn of_state(state: &State) -> u64 {
+    match state {
+        State::Counter(counter) => of_counter(counter),
+        State::Set(set) => of_set(set),
+        State::Map(map) => of_map(map),
+        State::Hll(hll) => hll.registers().len() as u64,
+        State::GSet(set) => set.iter().map(|element| of_content(element)).sum(),
+    }
+}
+
+pub(super) fn of_content(content: &[u8]) -> u64 {
     PART_BYTES + content.len() as u64
 }
 
@@ -34,21 +60,27 @@ fn of_counter(counter: &Counter) -> u64 {
 }
 
 fn of_set(set: &Set) -> u64 {
-    set.elements().map(of_part).sum()
+    set.elements().map(|element| of_content(element)).sum()
 }
 
 fn of_map(map: &Map) -> u64 {
-    let of_value = |value: &FieldValue| match value {
+    map.0.iter().map(|(field, entry)| of_field(field, entry)).sum()
+}
+
+pub(super) fn of_field(field: &Field, entry: &Entry) -> u64 {
+    let value = match &entry.value {
         FieldValue::Counter(counter) => FIELD_BYTES + of_counter(counter),
-        FieldValue::Register(register) => FIELD_BYTES + register.0.values().map(of_part).sum::<u64>(),
+        FieldValue::Register(register) => {
+            FIELD_BYTES + register.0.values().map(|it| of_content(it)).sum::<u64>()
+        }
         FieldValue::Map(map) => FIELD_BYTES + of_map(map),
         FieldValue::Flag(_) => PART_BYTES,
         FieldValue::Set(set) => FIELD_BYTES + of_set(set),
     };
-    map.0.iter().map(|(field, entry)| of_part(&field.name) + of_value(&entry.value)).sum()
+    of_content(&field.name) + value
 }
 
 fn of_removal(Removal { path, removed }: &Removal) -> u64 {
-    let element = if let RemovalTarget::Element(element) = removed { of_part(element) } else { 0 };
-    element + path.iter().map(|Field { name, .. }| of_part(name)).sum::<u64>()
+    let element = if let RemovalTarget::Element(element) = removed { of_content(element) } else { 0 };
+    element + path.iter().map(|Field { name, .. }| of_content(name)).sum::<u64>()
 }

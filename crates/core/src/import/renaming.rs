@@ -72,11 +72,11 @@ impl Renaming {
     }
 
     fn data_type(self, value: &DataType) -> DataType {
-        let state = match value.state() {
+        let state = match &*value.to_state() {
             State::Counter(counter) => State::Counter(self.counter(counter)),
             State::Set(set) => State::Set(self.set(set)),
             State::Map(map) => State::Map(self.map(map)),
-            State::Hll(_) | State::GSet(_) => value.state().clone(),
+            state @ (State::Hll(_) | State::GSet(_)) => state.clone(),
         };
         let deferred = value.deferred().0.iter().map(|(dots, removals)| (self.dots(dots), removals.clone()));
         DataType::from_parts(self.with_renamed(value.clock()), state, DeferredRemovals(deferred.collect()))

@@ -170,12 +170,11 @@ pub fn encode(value: &DataType, context: Option<&[u8]>, invalid: InvalidBytes) -
         let text = BASE64_STANDARD.encode(context);
         format!(",\"context\":\"{text}\"")
     });
-    let value_json = match value.state() {
-        State::Counter(counter) => counter.value().to_string(),
-        State::Set(set) => invalid.list(set.elements()),
-        State::Map(map) => encode_map(map, invalid),
-        State::Hll(hll) => estimate(hll).to_string(),
-        State::GSet(set) => invalid.list(set.iter()),
+    let value_json = match (!matches!(kind, Kind::Set | Kind::GSet)).then(|| value.to_state()).as_deref() {
+        Some(State::Counter(counter)) => counter.value().to_string(),
+        Some(State::Map(map)) => encode_map(map, invalid),
+        Some(State::Hll(hll)) => estimate(hll).to_string(),
+        _ => invalid.list(value.elements().map(|(element, _)| element)),
     };
     format!("{{\"type\":\"{}\",\"value\":{value_json}{}}}", kind_name(kind), context.unwrap_or_default())
 }

@@ -256,10 +256,8 @@ impl DataType {
     }
 
     fn render_value(&self, value: &datatype::DataType, context: &Context) -> Response {
-        match (self.api, value.state()) {
-            (Api::Counter, State::Counter(counter)) => {
-                response::text(StatusCode::OK, counter.value().to_string())
-            }
+        match matches!(self.api, Api::Counter).then(|| value.to_state()).as_deref() {
+            Some(State::Counter(counter)) => response::text(StatusCode::OK, counter.value().to_string()),
             _ => {
                 let context = self.includes_context.then(|| self.context_format.encode(context));
                 response::json(StatusCode::OK, json::encode(value, context.as_deref(), self.invalid_bytes))

@@ -87,7 +87,7 @@ impl DtFetch {
     pub fn answer(&self, kind: Kind, answer: &Answer) -> Result<DtFetchResp, Refusal> {
         let value = MergedValue::of(&answer.siblings, kind).value;
         let with_context = value.is_some() && has_context(kind) && self.wants_context;
-        let value = value.map(|value| values::value(value.state())).transpose();
+        let value = value.map(|value| values::value(&value)).transpose();
         Ok(DtFetchResp {
             context: with_context.then(|| self.context_format.encode(&answer.context())),
             data_type: values::type_of(kind).into(),
@@ -173,7 +173,7 @@ impl DtUpdate {
                 response.context = Some(self.context_format.encode(&answer.context()));
             }
             if let Some(value) = MergedValue::of(&answer.siblings, kind).value {
-                values::into_update(value.state(), &mut response).map_err(|error| error.of_change(key))?;
+                values::into_update(&value, &mut response).map_err(|error| error.of_change(key))?;
             }
         }
         Ok(response)
@@ -232,7 +232,7 @@ impl LegacyCounter {
     pub fn value(&self, answer: &Answer) -> Result<Option<i64>, Refusal> {
         let value = MergedValue::of(&answer.siblings, Kind::Counter).value.filter(|_| self.returns_value);
         let Some(value) = value else { return Ok(None) };
-        values::value(value.state()).map(|value| value.counter_value).map_err(|error| match self.op {
+        values::value(&value).map(|value| value.counter_value).map_err(|error| match self.op {
             ClientOp::Update { .. } => error.of_change(&self.key),
             _ => error.of_read(),
         })

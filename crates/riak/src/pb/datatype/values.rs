@@ -1,6 +1,6 @@
 use bytes::Bytes;
 use cartwheel_core::Key;
-use cartwheel_core::datatype::{Counter, Field, FieldKind, FieldValue, Kind, Map, Set, State};
+use cartwheel_core::datatype::{Counter, DataType, Field, FieldKind, FieldValue, Kind, Map, Set, State};
 
 use crate::estimate::estimate;
 use crate::pb::message::{DtType, DtUpdateResp, DtValue, MapEntry, MapField, MapFieldType};
@@ -33,21 +33,25 @@ pub(super) fn type_of(kind: Kind) -> DtType {
     }
 }
 
-pub(super) fn value(state: &State) -> Result<DtValue, CounterTooLarge> {
+pub(super) fn value(of: &DataType) -> Result<DtValue, CounterTooLarge> {
     let mut value = DtValue::default();
-    match state {
-        State::Counter(counter) => value.counter_value = Some(count(counter)?),
-        State::Set(set) => value.set_value = elements(set),
-        State::Map(map) => value.map_value = entries(map)?,
-        State::Hll(hll) => value.hll_value = Some(estimate(hll)),
-        State::GSet(set) => value.gset_value = set.iter().cloned().collect(),
+    let elements = || of.elements().map(|(element, _)| Bytes::copy_from_slice(element)).collect();
+    match of.kind() {
+        Kind::Set => value.set_value = elements(),
+        Kind::GSet => value.gset_value = elements(),
+        Kind::Counter | Kind::Map | Kind::Hll => match &*of.to_state() {
+            State::Counter(counter) => value.counter_value = Some(count(counter)?),
+            State::Map(map) => value.map_value = entries(map)?,
+            State::Hll(hll) => value.hll_value = Some(estimate(hll)),
+            State::Set(_) | State::GSet(_) => {}
+        },
     }
     Ok(value)
 }
 
 /// Sets the value in the response to a change, which has its own fields for it.
-pub(super) fn into_update(state: &State, response: &mut DtUpdateResp) -> Result<(), CounterTooLarge> {
-    let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(state)?;
+pub(super) fn into_update(of: &DataType, response: &mut DtUpdateResp) -> Result<(), CounterTooLarge> {
+    let DtValue { counter_value, set_value, map_value, hll_value, gset_value } = value(of)?;
     response.counter_value = counter_value;
     response.set_value = set_value;
     response.map_value = map_value;

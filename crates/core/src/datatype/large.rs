@@ -1,0 +1,157 @@
+//! Keeps a large set or map so that a change costs what it changes.
+//!
+//! The state is a [tree](tree) of [parts](part). No rule of the data types is written twice: an operation
+//! [selects](selection) the few parts that it concerns, runs on them as on a small [`State`], and puts the result back. A merge
+//! selects the parts that differ, because it leaves a part as it is if both sides have it.
+
+#[cfg(test)]
+mod laws;
+mod part;
+mod selection;
+mod tree;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+use once_cell::race::OnceBox;
+
+pub use self::part::Totals;
+use self::part::{Part, Place, join, split};
+pub use self::selection::Selection;
+use self::tree::{Edit, Tree};
+use super::{Kind, Removal, RemovalTarget, State};
+use crate::version::Dot;
+
+pub struct LargeState {
+    pub kind: Kind,
+    tree: Tree,
+    /// The state in one piece exists only after a caller has asked for a reference to it.
+    whole: OnceBox<State>,
+}
+
+impl Clone for LargeState {
+    fn clone(&self) -> Self {
+        self.with_tree(self.tree.clone())
+    }
+}
+
+impl LargeState {
+    /// `state` must be a set, a set that only grows, or a map.
+    pub fn new(state: &State) -> Self {
+        let tree = Tree::default().edited(split(state).into_iter().map(Edit::Put));
+        Self { kind: state.kind(), tree, whole: OnceBox::new() }
+    }
+
+    pub fn digest(&self) -> u128 {
+        self.tree.digest()
+    }
+
+    pub fn totals(&self) -> Totals {
+        self.tree.totals()
+    }
+
+    pub fn to_state(&self) -> State {
+        join(self.kind, self.tree.parts_from(&Place::field(&[])))
+    }
+
+    pub fn elements(&self) -> impl Iterator<Item = (&[u8], &[Dot])> {
+        self.tree.parts_from(&Place::field(&[])).map_while(Part::element)
+    }
+
+    pub fn state(&self) -> &State {
+        self.whole.get_or_init(|| Box::new(self.to_state()))
+    }
+
+    /// Runs `change` on a state with those parts that `select` chooses.
+    pub fn change<R>(
+        &mut self,
+        select: impl FnOnce(&mut Selection),
+        change: impl FnOnce(&mut State) -> R,
+    ) -> R {
+        let mut selection = Selection::new(&self.tree);
+        select(&mut selection);
+        let mut state = self.excerpt(&selection.places);
+        let result = change(&mut state);
+        *self = self.with_excerpt(&selection.places, &state);
+        result
+    }
+
+    /// `merge` gets the parts in which the two states differ.
+    #[must_use]
+    pub fn merge(&self, other: &Self, merge: impl FnOnce(&State, &State) -> State) -> Self {
+        let mut selection = Selection::new(&self.tree);
+        selection.add_parts(self.tree.differences(&other.tree).into_iter().flatten());
+        let places = &selection.places;
+        self.with_excerpt(places, &merge(&self.excerpt(places), &other.excerpt(places)))
+    }
+
+    /// Returns the parts that are new or changed since `base`, and the places of those that are gone. The result is `None` if it
+    /// would not be much smaller than the whole state.
+    pub fn changes_since(&self, base: &Self) -> Option<(State, Vec<Removal>)> {
+        let [new, mut old] = self.tree.differences(&base.tree);
+        old.retain(|part| new.binary_search_by(|it| it.place.cmp(&part.place)).is_err());
+        let bytes: u64 = new.iter().chain(&old).map(|part| part.totals().size_bytes).sum();
+        if bytes > self.totals().size_bytes / 2 {
+            return None;
+        }
+        let mut selection = Selection::new(&self.tree);
+        selection.add_parts(new);
+        Some((self.excerpt(&selection.places), old.iter().map(|part| removal_of(&part.place)).collect()))
+    }
+
+    /// Does the opposite of [`changes_since`](Self::changes_since). The result is `None` if the changes give no valid state.
+    pub fn with_changes(&self, changed: &State, removed: &[Removal]) -> Option<Self> {
+        let places: Vec<Place> = removed.iter().map(place_of).collect();
+        let puts = split(changed).into_iter().map(Edit::Put);
+        let tree = self.tree.edited(puts.chain(places.iter().map(Edit::Remove)));
+        let is_valid = changed.kind() == self.kind && missing_containers(&tree, &places).is_empty();
+        is_valid.then(|| self.with_tree(tree))
+    }
+
+    fn excerpt(&self, places: &BTreeSet<Place>) -> State {
+        join(self.kind, places.iter().filter_map(|place| self.tree.get(place)))
+    }
+
+    /// Replaces the parts at `places` with those of `excerpt`.
+    fn with_excerpt(&self, places: &BTreeSet<Place>, excerpt: &State) -> Self {
+        if places.is_empty() {
+            return self.clone();
+        }
+        let puts = split(excerpt).into_iter().map(Edit::Put);
+        let tree = self.tree.edited(puts.chain(places.iter().map(Edit::Remove)));
+        // A field can be empty in the excerpt, and still have content outside it.
+        match missing_containers(&tree, places) {
+            missing if missing.is_empty() => self.with_tree(tree),
+            missing => self.with_tree(tree.edited(missing.into_iter().map(Edit::Put))),
+        }
+    }
+
+    fn with_tree(&self, tree: Tree) -> Self {
+        Self { kind: self.kind, tree, whole: OnceBox::new() }
+    }
+}
+
+/// Returns a part for each field among `places` that `tree` lacks although it has content of the field.
+fn missing_containers<'a>(tree: &Tree, places: impl IntoIterator<Item = &'a Place>) -> Vec<Arc<Part>> {
+    let is_missing = |place: &&Place| {
+        let next = tree.parts_from(place).next();
+        next.is_some_and(|next| next.place != **place && next.place.path.starts_with(&place.path))
+    };
+    let fields = places.into_iter().filter(|place| place.element.is_none());
+    fields.filter(is_missing).filter_map(Part::container).collect()
+}
+
+fn removal_of(Place { path, element }: &Place) -> Removal {
+    let element = element.as_deref().map(Bytes::copy_from_slice);
+    Removal { path: path.to_vec(), removed: element.map_or(RemovalTarget::Field, RemovalTarget::Element) }
+}
+
+fn place_of(Removal { path, removed }: &Removal) -> Place {
+    match removed {
+        RemovalTarget::Element(element) => Place::element(&path[..].into(), element),
+        RemovalTarget::Field | RemovalTarget::Flag => Place::field(path),
+    }
+}
