@@ -3,6 +3,7 @@
 //!
 //! Conversions name all fields of a struct, so that the compiler shows where a new field must be added.
 
+mod amendment;
 mod cluster;
 mod common;
 mod datatype;
@@ -25,12 +26,12 @@ use crate::proto::BoundedList;
 type Result<T, E = DecodeError> = core::result::Result<T, E>;
 
 /// Unwraps a field that every version of the format writes.
-fn present<P>(field: &'static str, value: Option<P>) -> Result<P> {
+pub fn present<P>(field: &'static str, value: Option<P>) -> Result<P> {
     value.ok_or(DecodeError::Missing { field })
 }
 
 /// Converts a field that every version of the format writes.
-fn required<P, T: TryFrom<P, Error = DecodeError>>(field: &'static str, value: Option<P>) -> Result<T> {
+pub fn required<P, T: TryFrom<P, Error = DecodeError>>(field: &'static str, value: Option<P>) -> Result<T> {
     present(field, value)?.try_into()
 }
 
@@ -39,7 +40,7 @@ fn optional<P, T: TryFrom<P, Error = DecodeError>>(value: Option<P>) -> Result<O
 }
 
 /// Unwraps a `oneof`. It is empty if the sender has used a variant that this version does not know.
-fn choice<P>(choice: &'static str, value: Option<P>) -> Result<P> {
+pub fn choice<P>(choice: &'static str, value: Option<P>) -> Result<P> {
     value.ok_or(DecodeError::UnknownMessage { choice })
 }
 
@@ -51,7 +52,7 @@ fn decode_all<P, T: TryFrom<P, Error = DecodeError>>(items: Vec<P>) -> Result<Ve
     items.into_iter().map(T::try_from).collect()
 }
 
-fn checked_items<P, const MAX: usize>(what: &'static str, list: BoundedList<P, MAX>) -> Result<Vec<P>> {
+pub fn checked_items<P, const MAX: usize>(what: &'static str, list: BoundedList<P, MAX>) -> Result<Vec<P>> {
     if list.overflow { Err(DecodeError::TooMany { what, max: MAX }) } else { Ok(list.items) }
 }
 

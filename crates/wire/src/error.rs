@@ -39,6 +39,8 @@ pub enum DecodeError {
     /// The context was changed after it was encoded.
     #[error("a context that fails its checksum")]
     ContextChecksum,
+    #[error("a difference from a value that the reader does not have")]
+    NoBase,
 }
 
 pub fn check_limit(what: &'static str, got: usize, max: usize) -> Result<(), DecodeError> {

@@ -15,6 +15,7 @@
 //! results respect the invariants of the core's types. The values and key parts of a decoded message are slices of the received
 //! buffer, so a stored value keeps the whole buffer in memory.
 
+mod amendment;
 mod cluster;
 mod context;
 mod convert;
@@ -23,12 +24,17 @@ mod error;
 mod index;
 mod input;
 mod key;
+mod large_cache;
 pub mod limits;
 mod message;
 mod proto;
 mod record;
 mod split_message;
 
+pub use amendment::{
+    AmendmentReader, AmendmentWriter, BASES_BYTES_MAX, decode_amended_record, encode_record_amendment,
+    has_large_value, is_amendment,
+};
 pub use cluster::{decode_cluster, encode_cluster};
 pub use context::{ContextFormat, decode_context, encode_context};
 pub use datatype::{decode_data_type, encode_data_type};
@@ -38,6 +44,7 @@ pub use input::{
     decode_boot, decode_config, decode_input, encode_boot, encode_config, encode_input, put_input,
 };
 pub use key::{decode_key, encode_key, key_fits};
+pub use large_cache::LargeCache;
 pub use message::{decode_message, encode_message, put_message};
 pub use record::{bytes_after_siblings, decode_record, encode_record, encode_record_after};
 pub use split_message::{LargeValue, LengthSlot, SplitMessage, write_padded_varint};

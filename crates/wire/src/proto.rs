@@ -3,9 +3,12 @@
 #![allow(clippy::enum_variant_names, clippy::large_enum_variant, reason = "the code is generated")]
 
 mod bounded;
+mod elements;
 
 pub use bounded::*;
+pub use elements::ElementList;
 
+include!("proto/generated/amendment.rs");
 include!("proto/generated/cluster.rs");
 include!("proto/generated/common.rs");
 include!("proto/generated/datatype.rs");

@@ -47,14 +47,23 @@ pub fn bytes_after_siblings(record: &Record) -> usize {
     proto::Record { siblings: None, last_dot: record.last_dot.as_ref().map(Into::into), hints }.encoded_len()
 }
 
-fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
+pub(crate) fn check_clock_and_deferred(value: &DataType) -> Result<(), EncodeError> {
     check_limit("entries of a clock", value.clock().entries().len(), VECTOR_ENTRIES_MAX)?;
     let deferred = &value.deferred().0;
     check_limit("contexts of deferred removes", deferred.len(), DEFERRED_CONTEXTS_MAX)?;
     for removals in deferred.values() {
         check_limit("deferred removes", removals.len(), DEFERRED_REMOVALS_MAX)?;
     }
-    match value.state() {
+    Ok(())
+}
+
+fn check_data_type(value: &DataType) -> Result<(), EncodeError> {
+    check_clock_and_deferred(value)?;
+    // Each element and each field adds more than a byte to the size.
+    if value.size_bytes() <= ELEMENTS_MAX as u64 {
+        return Ok(());
+    }
+    match &*value.to_state() {
         State::Set(set) => check_limit("elements", set.0.len(), ELEMENTS_MAX),
         State::GSet(set) => check_limit("elements", set.len(), ELEMENTS_MAX),
         State::Map(map) => check_map(map),

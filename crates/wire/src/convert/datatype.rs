@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cartwheel_core::datatype::{
     Count, Counter, DEPTH_MAX, DataType, DeferredRemovals, DotSet, Entry, Field, FieldKind, FieldValue, Flag,
-    Hll, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set, State,
+    Hll, Kind, Map, PRECISION_MAX, PRECISION_MIN, RecentRequest, Register, Removal, RemovalTarget, Set,
+    State,
 };
 use cartwheel_core::version::{Actor, Dot, VersionVector};
 
@@ -21,14 +22,15 @@ use crate::proto::{self, data_type, map_entry};
 impl From<&DataType> for proto::DataType {
     fn from(value: &DataType) -> Self {
         let positions = ClockPositions(value.clock());
-        let state = match value.state() {
-            State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
-            State::Set(set) => data_type::State::Set(positions.encode_set(set)),
-            State::Map(map) => data_type::State::Map(positions.encode_map(map)),
-            State::Hll(hll) => data_type::State::Hll(hll.into()),
-            State::GSet(set) => {
-                data_type::State::Gset(set.iter().map(|it| positions.encode_element(it, [])).collect())
-            }
+        let state = match value.kind() {
+            Kind::Set => data_type::State::Set(positions.encode_elements(value.elements())),
+            Kind::GSet => data_type::State::Gset(positions.encode_elements(value.elements())),
+            Kind::Counter | Kind::Map | Kind::Hll => match &*value.to_state() {
+                State::Counter(counter) => data_type::State::Counter(positions.encode_counter(counter)),
+                State::Map(map) => data_type::State::Map(positions.encode_map(map)),
+                State::Hll(hll) => data_type::State::Hll(hll.into()),
+                State::Set(_) | State::GSet(_) => unreachable!("the kind is that of the state"),
+            },
         };
         let deferred = value.deferred();
         Self {
@@ -50,7 +52,7 @@ impl TryFrom<proto::DataType> for DataType {
             data_type::State::Map(map) => State::Map(positions.decode_map(map, 1)?),
             data_type::State::Hll(hll) => State::Hll(hll.try_into()?),
             data_type::State::Gset(set) => {
-                State::GSet(decode_list("elements", set, |element| Ok(element.value))?)
+                State::GSet(decode_list("elements", set.decoded, |element| Ok(element.value))?)
             }
         };
         let deferred = optional(deferred)?.unwrap_or_default();
@@ -68,8 +70,12 @@ impl ClockPositions<'_> {
             .expect("a clock has fewer than 2^32 entries")
     }
 
-    fn encode_dots<'b>(&self, dots: impl IntoIterator<Item = &'b Dot>) -> Vec<u64> {
-        dots.into_iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter]).collect()
+    fn numbers(&self, dots: &[Dot]) -> impl Iterator<Item = u64> + Clone {
+        dots.iter().flat_map(|dot| [u64::from(self.position(dot.actor)), dot.counter])
+    }
+
+    fn encode_dots(&self, dots: &[Dot]) -> Vec<u64> {
+        self.numbers(dots).collect()
     }
 
     fn decode_dot(&self, position: u64, counter: u64) -> Result<Dot> {
@@ -139,26 +145,31 @@ impl ClockPositions<'_> {
         decode_list("counts", counter, count).map(Counter)
     }
 
-    fn encode_element<'b>(&self, value: &Bytes, dots: impl IntoIterator<Item = &'b Dot>) -> proto::Element {
-        proto::Element { value: value.clone(), dots: self.encode_dots(dots) }
+    fn encode_elements<'b>(
+        &self,
+        elements: impl Iterator<Item = (&'b [u8], &'b [Dot])>,
+    ) -> proto::ElementList {
+        let mut list = proto::ElementList::default();
+        elements.for_each(|(value, dots)| list.push(value, self.numbers(dots)));
+        list
     }
 
     fn encode_set(&self, Set(elements): &Set) -> proto::ElementList {
-        elements.iter().map(|(value, dots)| self.encode_element(value, dots.dots())).collect()
+        self.encode_elements(elements.iter().map(|(value, dots)| (&value[..], dots.dots())))
     }
 
     fn decode_set(&self, set: proto::ElementList) -> Result<Set> {
         let element = |proto::Element { value, dots }| Ok((value, self.decode_dots(&dots)?));
-        decode_list("elements", set, element).map(Set)
+        decode_list("elements", set.decoded, element).map(Set)
     }
 
     fn encode_register(&self, Register(values): &Register) -> proto::ElementList {
-        values.iter().map(|(dot, value)| self.encode_element(value, [dot])).collect()
+        self.encode_elements(values.iter().map(|(dot, value)| (&value[..], std::slice::from_ref(dot))))
     }
 
     fn decode_register(&self, register: proto::ElementList) -> Result<Register> {
         let mut values = BTreeMap::new();
-        for proto::Element { value, dots } in checked_items("values of a register", register)? {
+        for proto::Element { value, dots } in checked_items("values of a register", register.decoded)? {
             for &dot in self.decode_dots(&dots)?.dots() {
                 values.insert(dot, value.clone());
             }

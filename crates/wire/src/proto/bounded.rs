@@ -14,10 +14,10 @@ use crate::limits::{
 };
 
 pub type CountList = BoundedList<super::Count, VECTOR_ENTRIES_MAX>;
-pub type ElementList = BoundedList<super::Element, ELEMENTS_MAX>;
 pub type HashedNodeList = BoundedList<super::HashedNode, NODES_PER_STEP>;
 pub type IndexEntryList = BoundedList<super::IndexEntry, ENTRIES_PER_PAGE_MAX>;
 pub type KeyList = BoundedList<super::Key, KEYS_DIFFERING_MAX>;
+pub type LargeValueList = BoundedList<super::LargeValue, SIBLINGS_MAX>;
 pub type LastBootList = BoundedList<super::LastBoot, STORES_MAX>;
 pub type MapEntryList = BoundedList<super::MapEntry, ELEMENTS_MAX>;
 pub type MemberList = BoundedList<super::Member, MEMBERS_MAX>;

@@ -1,3 +1,4 @@
+mod amendments;
 mod arbitrary;
 mod evolution;
 mod golden;

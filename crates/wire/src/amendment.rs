@@ -1,0 +1,90 @@
+//! Encodes *amendments*: messages, inputs and records that contain their large sets and maps as [differences](Difference) from
+//! values that the reader has. A reader gets exactly what the writer had, or an error.
+
+mod record;
+mod stream;
+
+use std::sync::Arc;
+
+use bytes::{BufMut, Bytes};
+use cartwheel_core::datatype::{DataType, Difference};
+use cartwheel_core::version::{Dot, Siblings, Value, Version};
+use prost::Message as _;
+
+pub use self::record::{decode_amended_record, encode_record_amendment};
+pub use self::stream::{AmendmentReader, AmendmentWriter, BASES_BYTES_MAX};
+use crate::convert::{checked_items, choice, present, required};
+use crate::error::{DecodeError, check_limit};
+use crate::limits::{DEFERRED_REMOVALS_MAX, MESSAGE_BYTES_MAX};
+use crate::proto::{self, large_value};
+
+/// No protobuf message and no stored record begins with this byte.
+const MARK: u8 = 0;
+
+pub fn is_amendment(bytes: &[u8]) -> bool {
+    bytes.first() == Some(&MARK)
+}
+
+pub fn has_large_value(state: &Siblings) -> bool {
+    large_values(state).next().is_some()
+}
+
+fn large_values(state: &Siblings) -> impl Iterator<Item = (Dot, &Arc<DataType>)> {
+    state.versions().iter().filter_map(|version| match &version.value {
+        Value::DataType(value) if value.is_large() => Some((version.dot, value)),
+        _ => None,
+    })
+}
+
+fn with_values(state: &Siblings, value_of: impl Fn(&Version) -> Option<Value>) -> Siblings {
+    let replace = |version: &Version| Version {
+        value: value_of(version).unwrap_or_else(|| version.value.clone()),
+        ..version.clone()
+    };
+    Siblings::from_versions(state.versions().iter().map(replace).collect())
+}
+
+fn without_large_values(state: &Siblings) -> Siblings {
+    let is_large = |value: &Value| matches!(value, Value::DataType(value) if value.is_large());
+    with_values(state, |version| is_large(&version.value).then_some(Value::Tombstone))
+}
+
+fn with_large_values(state: &Siblings, values: &[(Dot, Arc<DataType>)]) -> Siblings {
+    with_values(state, |version| {
+        let (_, value) = values.iter().find(|(dot, _)| *dot == version.dot)?;
+        Some(Value::DataType(Arc::clone(value)))
+    })
+}
+
+fn encode_difference(value: &DataType, base: &DataType) -> Option<large_value::Form> {
+    let difference = value.difference_from(base).filter(|it| it.removed.len() <= DEFERRED_REMOVALS_MAX)?;
+    Some(large_value::Form::Difference((&difference).into()))
+}
+
+/// One of `bases` must be the base of a difference.
+fn decode_value<'a>(
+    value: proto::LargeValue,
+    bases: impl IntoIterator<Item = &'a Arc<DataType>>,
+) -> Result<(Dot, Arc<DataType>), DecodeError> {
+    let dot = required("large_value.dot", value.dot)?;
+    let value = match choice("large_value.form", value.form)? {
+        large_value::Form::Whole(whole) => whole.try_into()?,
+        large_value::Form::Difference(difference) => {
+            let difference = Difference::try_from(difference)?;
+            let value = bases.into_iter().find_map(|base| base.with_difference(&difference));
+            value.ok_or(DecodeError::NoBase)?
+        }
+    };
+    Ok((dot, Arc::new(value)))
+}
+
+fn put_amendment(out: &mut impl BufMut, rest: Bytes, values: Vec<proto::LargeValue>) {
+    out.put_u8(MARK);
+    proto::Amendment { rest, values: Some(values.into_iter().collect()) }.encode_raw(out);
+}
+
+fn decode_amendment(bytes: &Bytes) -> Result<(Bytes, Vec<proto::LargeValue>), DecodeError> {
+    check_limit("bytes of a message", bytes.len(), MESSAGE_BYTES_MAX)?;
+    let proto::Amendment { rest, values } = proto::Amendment::decode(bytes.slice(bytes.len().min(1)..))?;
+    Ok((rest, checked_items("large values", present("amendment.values", values)?)?))
+}

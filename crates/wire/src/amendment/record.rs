@@ -1,0 +1,53 @@
+//! Describes a record by its difference from the record that it replaces.
+
+use bytes::Bytes;
+use cartwheel_core::replica::Record;
+use cartwheel_core::version::Siblings;
+
+use super::{
+    decode_amendment, decode_value, encode_difference, has_large_value, large_values, put_amendment,
+    with_large_values, without_large_values,
+};
+use crate::error::DecodeError;
+use crate::limits::RECORD_BYTES_MAX;
+use crate::proto::{self, large_value};
+use crate::record::{check_clock_and_deferred, decode_record, encode_record};
+
+/// Returns `None` if `now` must be encoded whole: it has little in common with `before`, or it may exceed a limit. So a record that
+/// has an amendment can always be encoded whole later.
+pub fn encode_record_amendment(before: &Record, now: &Record) -> Option<Vec<u8>> {
+    if !has_large_value(&now.siblings) || !has_large_value(&before.siblings) {
+        return None;
+    }
+    let rest =
+        encode_record(&Record { siblings: without_large_values(&now.siblings), ..now.clone() }).ok()?;
+    let bytes: u64 = large_values(&now.siblings).map(|(_, value)| value.memory_bytes()).sum();
+    if rest.len() as u64 + bytes > RECORD_BYTES_MAX as u64 {
+        return None;
+    }
+    // The reader has the earlier record as a decoder leaves it.
+    let bases = Siblings::from_versions(before.siblings.versions().to_vec());
+    let mut values = Vec::new();
+    for (dot, value) in large_values(&now.siblings) {
+        check_clock_and_deferred(value).ok()?;
+        let mut bases: Vec<_> = large_values(&bases).collect();
+        bases.sort_by_key(|(other, _)| (*other != dot, other.actor != dot.actor));
+        let difference = bases.iter().find_map(|(_, base)| encode_difference(value, base));
+        let form = difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()));
+        values.push(proto::LargeValue { dot: Some((&dot).into()), form: Some(form), ..Default::default() });
+    }
+    if !values.iter().any(|value| matches!(value.form, Some(large_value::Form::Difference(_)))) {
+        return None;
+    }
+    let mut bytes = Vec::new();
+    put_amendment(&mut bytes, rest.into(), values);
+    Some(bytes)
+}
+
+pub fn decode_amended_record(before: &Record, amendment: &Bytes) -> Result<Record, DecodeError> {
+    let (rest, values) = decode_amendment(amendment)?;
+    let bases = || large_values(&before.siblings).map(|(_, base)| base);
+    let values: Vec<_> = values.into_iter().map(|it| decode_value(it, bases())).collect::<Result<_, _>>()?;
+    let record = decode_record(rest)?;
+    Ok(Record { siblings: with_large_values(&record.siblings, &values), ..record })
+}

@@ -1,0 +1,186 @@
+//! Writes and reads the messages of one connection, or the inputs of one segment of a recording.
+//!
+//! Both ends keep the last large value of each key in a *slot*. The writer decides what the slots hold, so it knows which bases
+//! the reader has, and the reader never has to ask. Each amendment must be read, and in order.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use cartwheel_core::datatype::DataType;
+use cartwheel_core::message::{ForwardMessage, Message, ReplicaMessage};
+use cartwheel_core::storage::StorageCompletion;
+use cartwheel_core::version::{Actor, Dot, Siblings};
+use cartwheel_core::{Input, NodeInput};
+
+use super::{
+    decode_amendment, decode_value, encode_difference, has_large_value, is_amendment, large_values,
+    put_amendment, with_large_values, without_large_values,
+};
+use crate::error::DecodeError;
+use crate::large_cache::LargeCache;
+use crate::proto::{self, large_value};
+use crate::{decode_input, decode_message, encode_input, encode_message, put_message};
+
+/// The slots of a stream take this much memory, beside their largest value.
+pub const BASES_BYTES_MAX: u64 = 64 << 20;
+
+/// Matches the messages that have one state, and binds that state.
+macro_rules! message_with {
+    ($state:ident) => {
+        Message::Replica(
+            ReplicaMessage::Write { siblings: $state, .. }
+                | ReplicaMessage::ReadReply { result: Ok($state), .. },
+        ) | Message::Forward(ForwardMessage::Reply {
+            result: Ok(cartwheel_core::Answer { siblings: $state, .. }),
+            ..
+        })
+    };
+}
+
+macro_rules! input_with {
+    ($state:ident) => {
+        NodeInput::Base(
+            Input::Peer { message: message_with!($state), .. }
+                | Input::Storage(
+                    StorageCompletion::Read { result: Ok($state), .. }
+                        | StorageCompletion::Applied {
+                            result: Ok(Ok(cartwheel_core::replica::Change { siblings: $state, .. })),
+                            ..
+                        },
+                ),
+        )
+    };
+}
+
+#[derive(Clone, Debug)]
+pub struct AmendmentWriter {
+    /// An actor belongs to one key, and a clock never loses one. So any actor of a value's clock can find its slot.
+    slots: LargeCache<Actor, (u64, Arc<DataType>)>,
+    next_slot: u64,
+}
+
+impl Default for AmendmentWriter {
+    fn default() -> Self {
+        Self::with_limit(BASES_BYTES_MAX)
+    }
+}
+
+impl AmendmentWriter {
+    /// `bytes_max` must not exceed [`BASES_BYTES_MAX`].
+    pub fn with_limit(bytes_max: u64) -> Self {
+        Self { slots: LargeCache::new(bytes_max), next_slot: 0 }
+    }
+
+    /// Checks whether the next amendment can depend on earlier ones.
+    pub fn has_bases(&self) -> bool {
+        !self.slots.is_empty()
+    }
+
+    /// Checks whether [`put_message`](Self::put_message) writes an amendment.
+    pub fn amends(message: &Message) -> bool {
+        matches!(message, message_with!(state) if has_large_value(state))
+    }
+
+    /// Appends the message to `out`. A message without large values has its ordinary encoding.
+    pub fn put_message(&mut self, out: &mut BytesMut, message: &Message) {
+        if !Self::amends(message) {
+            return put_message(out, message);
+        }
+        let mut rest = message.clone();
+        let values = if let message_with!(state) = &mut rest { self.take_values(state) } else { Vec::new() };
+        put_amendment(out, encode_message(&rest), values);
+    }
+
+    /// Returns `None` if the input has no large values.
+    pub fn encode_input(&mut self, input: &NodeInput) -> Option<Vec<u8>> {
+        let mut rest =
+            matches!(input, input_with!(state) if has_large_value(state)).then(|| input.clone())?;
+        let input_with!(state) = &mut rest else { return None };
+        let (values, mut bytes) = (self.take_values(state), Vec::new());
+        put_amendment(&mut bytes, encode_input(&rest).into(), values);
+        Some(bytes)
+    }
+
+    fn take_values(&mut self, state: &mut Siblings) -> Vec<proto::LargeValue> {
+        let values = large_values(state).map(|(dot, value)| self.encode_value(dot, value)).collect();
+        *state = without_large_values(state);
+        values
+    }
+
+    fn encode_value(&mut self, dot: Dot, value: &Arc<DataType>) -> proto::LargeValue {
+        let mut actors = value.clock().entries().iter().map(|dot| dot.actor);
+        let actor = actors.find(|actor| self.slots.get(actor).is_some()).unwrap_or(dot.actor);
+        let (slot, difference) = match self.slots.get(&actor) {
+            Some((slot, base)) => (*slot, encode_difference(value, base)),
+            None => {
+                self.next_slot += 1;
+                (self.next_slot, None)
+            }
+        };
+        let evicted = self.slots.insert(actor, (slot, Arc::clone(value)), value.memory_bytes());
+        proto::LargeValue {
+            dot: Some((&dot).into()),
+            form: Some(difference.unwrap_or_else(|| large_value::Form::Whole(value.as_ref().into()))),
+            slot,
+            free_slots: evicted.into_iter().map(|(_, (slot, _))| slot).collect(),
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct AmendmentReader {
+    slots: LargeCache<u64, Arc<DataType>>,
+}
+
+impl Default for AmendmentReader {
+    /// The writer frees the slots. This limit applies only if the reader has missed that.
+    fn default() -> Self {
+        Self { slots: LargeCache::new(2 * BASES_BYTES_MAX) }
+    }
+}
+
+impl AmendmentReader {
+    /// Reads a message with or without large values.
+    ///
+    /// # Errors
+    ///
+    /// After [`DecodeError::NoBase`], the two ends disagree about their slots, and the stream must begin anew. Other errors concern
+    /// only this message.
+    pub fn decode_message(&mut self, bytes: Bytes) -> Result<Message, DecodeError> {
+        if !is_amendment(&bytes) {
+            return decode_message(bytes);
+        }
+        let (rest, values) = self.decode(&bytes)?;
+        let mut message = decode_message(rest)?;
+        let message_with!(state) = &mut message else { return Err(NO_STATE) };
+        *state = with_large_values(state, &values);
+        Ok(message)
+    }
+
+    pub fn decode_input(&mut self, bytes: Bytes) -> Result<NodeInput, DecodeError> {
+        if !is_amendment(&bytes) {
+            return decode_input(bytes);
+        }
+        let (rest, values) = self.decode(&bytes)?;
+        let mut input = decode_input(rest)?;
+        let input_with!(state) = &mut input else { return Err(NO_STATE) };
+        *state = with_large_values(state, &values);
+        Ok(input)
+    }
+
+    fn decode(&mut self, bytes: &Bytes) -> Result<(Bytes, Values), DecodeError> {
+        let (rest, values) = decode_amendment(bytes)?;
+        let read = |mut encoded: proto::LargeValue| {
+            let (slot, free_slots) = (encoded.slot, std::mem::take(&mut encoded.free_slots));
+            let (dot, value) = decode_value(encoded, &self.slots.remove(&slot))?;
+            free_slots.iter().for_each(|slot| _ = self.slots.remove(slot));
+            self.slots.insert(slot, Arc::clone(&value), value.memory_bytes());
+            Ok((dot, value))
+        };
+        Ok((rest, values.into_iter().map(read).collect::<Result<_, DecodeError>>()?))
+    }
+}
+
+type Values = Vec<(Dot, Arc<DataType>)>;
+
+const NO_STATE: DecodeError = DecodeError::Missing { field: "the state of an amendment" };

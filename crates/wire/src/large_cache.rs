@@ -1,0 +1,81 @@
+//! Keeps the large values that were used last. Caches of libraries refuse a value that exceeds their whole limit, and that is
+//! the value for which a miss costs most.
+
+use std::collections::BTreeMap;
+
+/// The cache holds its largest value, and others up to a limit in bytes.
+#[derive(Clone, Debug)]
+pub struct LargeCache<K, V> {
+    entries: BTreeMap<K, Entry<V>>,
+    bytes_max: u64,
+    bytes: u64,
+    uses: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Entry<V> {
+    value: V,
+    bytes: u64,
+    last_use: u64,
+}
+
+impl<K: Clone + Ord, V> LargeCache<K, V> {
+    pub fn new(bytes_max: u64) -> Self {
+        Self { entries: BTreeMap::new(), bytes_max, bytes: 0, uses: 0 }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub fn get(&mut self, key: &K) -> Option<&V> {
+        let entry = self.entries.get_mut(key)?;
+        self.uses += 1;
+        entry.last_use = self.uses;
+        Some(&entry.value)
+    }
+
+    pub fn remove(&mut self, key: &K) -> Option<V> {
+        let entry = self.entries.remove(key)?;
+        self.bytes -= entry.bytes;
+        Some(entry.value)
+    }
+
+    /// Returns the entries that had to make room. The new one is never among them.
+    pub fn insert(&mut self, key: K, value: V, bytes: u64) -> Vec<(K, V)> {
+        self.remove(&key);
+        self.uses += 1;
+        self.bytes += bytes;
+        self.entries.insert(key, Entry { value, bytes, last_use: self.uses });
+        let mut evicted = Vec::new();
+        while let Some(oldest) = self.next_victim() {
+            evicted.extend(self.remove(&oldest).map(|value| (oldest, value)));
+        }
+        evicted
+    }
+
+    fn next_victim(&self) -> Option<K> {
+        let excess = self.bytes.checked_sub(self.bytes_max)?;
+        if self.entries.values().any(|entry| entry.bytes >= excess) {
+            return None;
+        }
+        self.entries.iter().min_by_key(|(_, entry)| entry.last_use).map(|(key, _)| key.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_value_does_not_count() {
+        let mut cache = LargeCache::new(10);
+        assert_eq!(cache.insert('a', (), 100), []);
+        assert_eq!(cache.insert('b', (), 5), []);
+        assert_eq!(cache.insert('c', (), 5), []);
+        cache.get(&'a');
+        assert_eq!(cache.insert('d', (), 5), [('b', ())]);
+        assert_eq!(cache.insert('e', (), 50), [('c', ()), ('a', ())]);
+        assert_eq!(cache.insert('e', (), 500), []);
+    }
+}

@@ -1,0 +1,134 @@
+//! Tests messages and records that contain their large sets as differences.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use cartwheel_core::Key;
+use cartwheel_core::datatype::{Mutation, Op, SetOp};
+use cartwheel_core::id::{NodeId, OpId, RequestId, StoreId};
+use cartwheel_core::message::{Message, ReplicaMessage};
+use cartwheel_core::replica::{Record, Update, Write, WriteContent};
+use cartwheel_core::time::WallTime;
+use cartwheel_core::version::{Actor, Context, Expiry, Policy};
+use cartwheel_wire::{
+    AmendmentReader, AmendmentWriter, DecodeError, decode_amended_record, decode_message, decode_record,
+    encode_record, encode_record_amendment,
+};
+
+const SMALL_BYTES: usize = 500;
+
+/// Returns `record` after the node `node` has added elements to it.
+fn with_elements(record: &Record, node: u64, numbers: std::ops::Range<u32>) -> Record {
+    let request = RequestId(u128::from(node) << 32 | u128::from(numbers.start));
+    let adds = numbers.map(|number| Bytes::from(number.to_string())).collect();
+    let mutation = Mutation { op: Op::Set(SetOp { adds, removes: Vec::new() }), context: None };
+    let value = WriteContent::Changed(Arc::new(mutation));
+    let write =
+        Write { request, context: Context::EMPTY, value, written_at: WallTime(1), expiry: Expiry::NEVER };
+    let update = Update::Coordinate {
+        write: Arc::new(write),
+        made: None,
+        mint: Actor { node: NodeId(node), store: StoreId(node), boot: 1, sequence: 1 },
+        continuous_since: 1,
+        past_entries_max: 10,
+        owed: None,
+        policy: Policy::KeepSiblings,
+        flaw: None,
+    };
+    update.apply(Some(record)).expect("accepted").0.expect("a record")
+}
+
+fn large_set(node: u64) -> Record {
+    with_elements(&Record::default(), node, 0..1_000)
+}
+
+fn message(record: &Record) -> Message {
+    let (key, siblings) = (Key::new(b"b", b"k"), record.siblings.clone());
+    Message::Replica(ReplicaMessage::Write { op: OpId(1), key, siblings, owed: None, fence: 0 })
+}
+
+fn encode(writer: &mut AmendmentWriter, record: &Record) -> Bytes {
+    let mut bytes = BytesMut::new();
+    writer.put_message(&mut bytes, &message(record));
+    bytes.freeze()
+}
+
+/// Sends the records over one connection, and returns for each whether its message was small.
+fn send(mut writer: AmendmentWriter, records: &[&Record]) -> Vec<bool> {
+    let mut reader = AmendmentReader::default();
+    let send = |record: &&Record| {
+        let bytes = encode(&mut writer, record);
+        assert!(reader.decode_message(bytes.clone()) == Ok(message(record)));
+        bytes.len() < SMALL_BYTES
+    };
+    records.iter().map(send).collect()
+}
+
+#[test]
+fn a_connection_carries_a_large_value_whole_only_once() {
+    let first = large_set(1);
+    let [left, right] =
+        [2, 3].map(|node| with_elements(&first, node, 1_000 * node as u32..1_000 * node as u32 + 1));
+    let both =
+        Record { siblings: left.siblings.merge(&right.siblings, Policy::KeepSiblings), ..left.clone() };
+    let sent = send(AmendmentWriter::default(), &[&first, &large_set(9), &left, &right, &first, &both]);
+    assert_eq!(sent[..5], [false, false, true, true, true]);
+    assert!(encode_record_amendment(&left, &both).is_some_and(|bytes| bytes.len() < 2 * SMALL_BYTES));
+}
+
+#[test]
+fn a_value_whose_base_had_to_make_room_travels_whole() {
+    let [a, b] = [1, 2].map(large_set);
+    assert_eq!(send(AmendmentWriter::with_limit(0), &[&a, &a, &b, &a]), [false, true, false, false]);
+}
+
+#[test]
+fn a_reader_refuses_a_difference_from_another_base() {
+    let (mut writer, mut reader) = (AmendmentWriter::default(), AmendmentReader::default());
+    let first = large_set(1);
+    let second = with_elements(&first, 1, 1_000..1_001);
+    let third = with_elements(&second, 1, 1_001..1_002);
+    let [whole, _lost, last] = [&first, &second, &third].map(|record| encode(&mut writer, record));
+    assert_eq!(reader.decode_message(last.clone()), Err(DecodeError::NoBase));
+    reader.decode_message(whole).expect("a whole value");
+    assert_eq!(reader.decode_message(last), Err(DecodeError::NoBase));
+    let amendment = encode_record_amendment(&second, &third).expect("an amendment").into();
+    assert_eq!(decode_amended_record(&first, &amendment), Err(DecodeError::NoBase));
+}
+
+#[test]
+fn the_readers_of_earlier_releases_refuse_an_amendment() {
+    let amendment = encode(&mut AmendmentWriter::default(), &large_set(1));
+    assert!(decode_message(amendment.clone()).is_err() && decode_record(amendment).is_err());
+}
+
+#[test]
+fn a_flipped_bit_never_gives_other_elements() {
+    let before = large_set(1);
+    let now = with_elements(&before, 1, 1_000..1_002);
+    let amendment = encode_record_amendment(&before, &now).expect("an amendment");
+    for bit in 0..amendment.len() * 8 {
+        let mut flipped = amendment.clone();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        let Ok(read) = decode_amended_record(&before, &flipped.into()) else { continue };
+        let expected = &now.siblings.versions()[0].value;
+        assert!(!read.siblings.is_found() || read.siblings.versions()[0].value == *expected, "bit {bit}");
+    }
+}
+
+/// Journals of format 3 hold such bytes.
+#[test]
+fn the_format_does_not_change() {
+    const GOLDEN: &str = concat!(
+        "000a610a450a430a18090100000000000000110100000000000000180120012802121a0a180901000000000000001101",
+        "0000000000000018012001280121e80300000100000028013a0012180901000000000000001101000000000000001801",
+        "2001280212700a6e0a180901000000000000001101000000000000001801200128021a5209881dc76cee635d1511552f",
+        "3c1ff5423e8b194434dabe60fcd9222137ca9609e1e9b46f2a2a0a1a0a18090100000000000000110100000000000000",
+        "1801200128021a0c0a0a0a0431303030120200023200",
+    );
+    let before = decode_record(encode_record(&large_set(1)).expect("small").into()).expect("valid");
+    let now = with_elements(&before, 1, 1_000..1_001);
+    let amendment = encode_record_amendment(&before, &now).expect("an amendment");
+    assert_eq!(amendment.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), GOLDEN);
+    assert!(decode_amended_record(&before, &amendment.into()) == Ok(now));
+}
