@@ -5,7 +5,7 @@ use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::time::{Instant, Now, WallTime};
 use cartwheel_core::{Boot, NodeConfig, NodeInput};
 use cartwheel_wire::{
-    DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, decode_input, encode_boot,
+    AmendmentReader, DecodeError, LengthSlot, SplitMessage, decode_boot, decode_config, encode_boot,
     encode_config, put_input, write_padded_varint,
 };
 use prost::Message as _;
@@ -182,6 +182,10 @@ pub struct Entries {
     times: usize,
     pub(crate) first: u64,
     pub(crate) count: u64,
+    /// The amendments in this batch can have their bases in earlier batches, which must be in the same segment.
+    pub(crate) needs_bases: bool,
+    /// The next batch can have its bases in this one.
+    pub(crate) leaves_bases: bool,
 }
 
 impl Entries {
@@ -200,11 +204,29 @@ impl Entries {
     fn in_message(first: u64, mut message: SplitMessage) -> Self {
         encode_varint(first, &mut message.bytes);
         let (began, last, last_entry) = Default::default();
-        Self { message, began, last, last_entry, times: 0, first, count: 0 }
+        Self {
+            message,
+            began,
+            last,
+            last_entry,
+            times: 0,
+            first,
+            count: 0,
+            needs_bases: false,
+            leaves_bases: false,
+        }
     }
 
     /// Adds an `input` that the node has received at `now`. If a peer has sent it, `encoded` can be its message.
     pub fn add(&mut self, now: Now, input: &NodeInput, encoded: Option<&Bytes>) {
+        self.add_with(now, |message| put_input(message, input, encoded));
+    }
+
+    pub(crate) fn add_amendment(&mut self, now: Now, amendment: &[u8]) {
+        self.add_with(now, |message| message.bytes.extend_from_slice(amendment));
+    }
+
+    fn add_with(&mut self, now: Now, put_input: impl FnOnce(&mut SplitMessage)) {
         self.last_entry = self.message.reserve_length();
         let bytes = &mut self.message.bytes;
         if self.count == 0 {
@@ -220,7 +242,7 @@ impl Entries {
         }
         self.last = now;
         self.count += 1;
-        self.message.put_field(INPUT_TAG, |message| put_input(message, input, encoded));
+        self.message.put_field(INPUT_TAG, put_input);
         self.message.fill_length(self.last_entry);
     }
 
@@ -270,7 +292,11 @@ fn zigzag(value: i64) -> u64 {
 }
 
 /// Returns the number of the first input in a frame, and all entries.
-pub fn decode_entries(since: Now, mut plain: Bytes) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
+pub fn decode_entries(
+    since: Now,
+    mut plain: Bytes,
+    amendments: &mut AmendmentReader,
+) -> Result<(u64, Vec<RecordedInput>), DecodeError> {
     let first = prost::encoding::decode_varint(&mut plain)?;
     let mut last = since;
     let mut entries = Vec::new();
@@ -280,7 +306,11 @@ pub fn decode_entries(since: Now, mut plain: Bytes) -> Result<(u64, Vec<Recorded
             monotonic: Instant(last.monotonic.0.wrapping_add(entry.monotonic_ns)),
             wall: WallTime(last.wall.0.wrapping_add_signed(entry.wall_us)),
         };
-        entries.push(RecordedInput { now: last, input: decode_input(entry.input)?, digest: entry.digest });
+        entries.push(RecordedInput {
+            now: last,
+            input: amendments.decode_input(entry.input)?,
+            digest: entry.digest,
+        });
     }
     Ok((first, entries))
 }

@@ -4,7 +4,9 @@
 use bytes::Bytes;
 
 /// Every segment begins with these bytes. The last one is the version of the format.
-pub const MAGIC: [u8; 8] = *b"CWFLGHT\x02";
+pub const MAGIC: [u8; 8] = *b"CWFLGHT\x03";
+/// The first bytes of a segment in format 2, which has no amendments.
+pub const MAGIC_2: [u8; 8] = *b"CWFLGHT\x02";
 /// The first bytes of a segment in format 1. Its frames contain every value whole, and no lengths of values.
 pub const MAGIC_1: [u8; 8] = *b"CWFLGHT\x01";
 

@@ -16,10 +16,11 @@
 //! input. In the first segment of a boot, it also contains everything that the core was given at the start. Each other
 //! frame contains the number of its first input, followed by entries: the time since the head, the digest of the
 //! outputs, and the input. Entries are encoded in protobuf, in the same way as in `cartwheel-wire`. Large values that the
-//! segment already contains are replaced by their hashes (`repeated_values.rs`).
+//! segment already contains are replaced by their hashes (`repeated_values.rs`). An input with large sets or maps is an
+//! [amendment](cartwheel_wire::AmendmentWriter), whose bases are in the same segment.
 //!
-//! A torn or damaged frame does not prevent reading the others; only the values in it remain hashes. The numbers show which
-//! inputs are missing.
+//! A torn or damaged frame does not prevent reading the others; only the values in it remain hashes, and the frames
+//! that need a base from it count as damaged. The numbers show which inputs are missing.
 
 mod digest;
 mod entry;

@@ -6,10 +6,10 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use cartwheel_wire::DecodeError;
+use cartwheel_wire::{AmendmentReader, DecodeError};
 
 use crate::entry::{Head, RecordedInput, decode_entries};
-use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, PAYLOAD_BYTES_MAX};
+use crate::format::{self, FRAME_HEAD_BYTES, FrameOutcome, MAGIC, MAGIC_1, MAGIC_2, PAYLOAD_BYTES_MAX};
 use crate::repeated_values::ReadValues;
 
 #[derive(Debug, thiserror::Error)]
@@ -17,7 +17,7 @@ pub enum SegmentError {
     #[error("{}: cannot be read: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
     /// The file is not a segment, or has another version of the format.
-    #[error("{}: no flight recording of format 1 or {}", path.display(), MAGIC[7])]
+    #[error("{}: no flight recording of format 1 to {}", path.display(), MAGIC[7])]
     Magic { path: PathBuf },
     /// The first frame is torn or damaged, so the node and the boot are unknown.
     #[error("{}: its head is torn or damaged", path.display())]
@@ -45,6 +45,7 @@ pub struct Segment {
     at: usize,
     /// The large values up to `at`. `None`: the segment has format 1.
     values: Option<ReadValues>,
+    amendments: AmendmentReader,
     /// The remaining inputs of the last frame.
     remaining: VecDeque<(u64, RecordedInput)>,
 }
@@ -58,7 +59,8 @@ impl Segment {
     pub fn of(path: &Path, bytes: Bytes) -> Result<Self, SegmentError> {
         let (head, at) = head(path, &bytes)?;
         let values = (!bytes.starts_with(&MAGIC_1)).then(ReadValues::default);
-        Ok(Self { head, path: path.to_owned(), bytes, at, values, remaining: VecDeque::new() })
+        let amendments = AmendmentReader::default();
+        Ok(Self { head, path: path.to_owned(), bytes, at, values, amendments, remaining: VecDeque::new() })
     }
 }
 
@@ -89,7 +91,7 @@ impl Iterator for Segment {
                     Some(values) => values.restore(plain),
                     None => Ok(plain),
                 };
-                match plain.and_then(|plain| decode_entries(self.head.since, plain)) {
+                match plain.and_then(|plain| decode_entries(self.head.since, plain, &mut self.amendments)) {
                     Ok((first, inputs)) => {
                         self.remaining = (first..).zip(inputs).collect();
                         self.next()
@@ -106,7 +108,7 @@ impl Iterator for Segment {
 /// This also returns the position after the head.
 fn head(path: &Path, bytes: &[u8]) -> Result<(Head, usize), SegmentError> {
     let path = || path.to_owned();
-    let frames = bytes.strip_prefix(&MAGIC).or_else(|| bytes.strip_prefix(&MAGIC_1));
+    let frames = [MAGIC, MAGIC_2, MAGIC_1].iter().find_map(|magic| bytes.strip_prefix(magic));
     // After a crash, a new file can end within the magic bytes.
     if frames.is_none() && !MAGIC.starts_with(bytes) {
         return Err(SegmentError::Magic { path: path() });

@@ -11,11 +11,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cartwheel_core::time::{Instant, Now};
 use cartwheel_core::{NodeInput, Output};
+use cartwheel_wire::AmendmentWriter;
 
 use crate::digest::OutputDigest;
 use crate::entry::{BootStart, Entries, Origin, Values};
 use crate::redact::redact_input;
-use crate::writer::Writer;
+use crate::writer::{Writer, segment_bytes};
 
 const BATCHES_MAX: usize = 4_096;
 /// The maximum size of the inputs that wait for the disk, in bytes.
@@ -66,6 +67,10 @@ pub struct Recorder {
     values: Values,
     digest: OutputDigest,
     batch: Entries,
+    amendments: AmendmentWriter,
+    /// The size of the batches so far that need the bases of the present amendments, and the size after which these begin anew.
+    dependent_bytes: u64,
+    dependent_bytes_max: u64,
     /// The queue to the recorder's thread. It is `None` while the recorder is being dropped.
     queue: Option<SyncSender<Entries>>,
     writer: Option<JoinHandle<()>>,
@@ -89,15 +94,32 @@ impl Recorder {
         let writer = Writer::begin(dir, limits, origin, birth, Arc::clone(&gauges))?;
         let (queue, batches) = sync_channel(BATCHES_MAX);
         let writer = std::thread::Builder::new().name("flight".into()).spawn(move || writer.run(&batches))?;
-        Ok(Self { values, digest, batch: Entries::new(0), queue: Some(queue), writer: Some(writer), gauges })
+        Ok(Self {
+            values,
+            digest,
+            batch: Entries::new(0),
+            amendments: AmendmentWriter::default(),
+            dependent_bytes: 0,
+            dependent_bytes_max: segment_bytes(limits) / 2,
+            queue: Some(queue),
+            writer: Some(writer),
+            gauges,
+        })
     }
 
     /// Records an `input` that the node is about to handle. If a peer sent it, `bytes` are its message, so that the
     /// recorder need not encode it again.
     pub fn record_input(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
         match self.values {
-            Values::Whole => self.batch.add(now, input, bytes),
-            Values::Hashes => self.batch.add(now, &redact_input(input), None),
+            Values::Whole => self.add(now, input, bytes),
+            Values::Hashes => self.add(now, &redact_input(input), None),
+        }
+    }
+
+    fn add(&mut self, now: Now, input: &NodeInput, bytes: Option<&Bytes>) {
+        match self.amendments.encode_input(input) {
+            Some(amendment) => self.batch.add_amendment(now, &amendment),
+            None => self.batch.add(now, input, bytes),
         }
     }
 
@@ -119,8 +141,14 @@ impl Recorder {
             return RecordOutcome::Yes;
         }
         let next = self.batch.successor(COPIED_BYTES_MAX);
-        let batch = std::mem::replace(&mut self.batch, next);
+        let mut batch = std::mem::replace(&mut self.batch, next);
         let (count, bytes) = (batch.count, batch.bytes() as u64);
+        self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
+        if self.dependent_bytes >= self.dependent_bytes_max {
+            self.forget_bases();
+        }
+        batch.leaves_bases = self.amendments.has_bases();
+        self.batch.needs_bases = batch.leaves_bases;
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX
             && self.gauges.queued.load(Ordering::Relaxed) > 0;
         let Some(queue) = self.queue.as_ref() else { return RecordOutcome::Failed };
@@ -129,10 +157,18 @@ impl Recorder {
         let Err(error) = sent else { return RecordOutcome::Yes };
         self.gauges.queued.fetch_sub(bytes, Ordering::Relaxed);
         self.gauges.dropped.fetch_add(count, Ordering::Relaxed);
+        self.forget_bases();
         match error {
             TrySendError::Full(_) => RecordOutcome::Dropped(count),
             TrySendError::Disconnected(_) => RecordOutcome::Failed,
         }
+    }
+
+    /// Lets the writer begin a segment with the next batch.
+    fn forget_bases(&mut self) {
+        self.amendments = AmendmentWriter::default();
+        self.dependent_bytes = 0;
+        self.batch.needs_bases = false;
     }
 
     pub fn keep_free(&self, bytes: u64) {

@@ -22,6 +22,10 @@ const SYNC_STEP_BYTES: u64 = 512 << 10;
 /// The writer omits its syncs while more bytes than this wait for it, so that they do not make the recorder drop inputs.
 const QUEUED_BYTES_MAX: u64 = 8 << 20;
 
+pub(crate) fn segment_bytes(limits: Limits) -> u64 {
+    (limits.bytes_max / SEGMENTS).clamp(1, SEGMENT_BYTES_MAX)
+}
+
 #[derive(Debug)]
 pub(crate) struct Writer {
     ring: Ring,
@@ -45,7 +49,7 @@ impl Writer {
         gauges: Arc<Gauges>,
     ) -> io::Result<Self> {
         let mut ring = Ring::open(dir, limits)?;
-        let segment_bytes = (limits.bytes_max / SEGMENTS).clamp(1, SEGMENT_BYTES_MAX);
+        let segment_bytes = segment_bytes(limits);
         let file = ring.begin(segment_bytes)?;
         let head = Head { origin, place: 0, first: 0, since: birth.now, birth: Some(birth) };
         let mut writer = Self {
@@ -92,7 +96,9 @@ impl Writer {
         self.gauges.queued.fetch_sub(batch.bytes() as u64, Ordering::Relaxed);
         self.ring.keep_free(self.gauges.free_min.load(Ordering::Relaxed));
         let Some(began) = batch.began() else { return Ok(()) };
-        if batch.first != self.next || self.written >= self.segment_bytes {
+        // The batches that need the bases of this one can fill half a segment.
+        let reserved = if batch.leaves_bases { self.segment_bytes / 2 } else { 0 };
+        if batch.first != self.next || (!batch.needs_bases && self.written + reserved >= self.segment_bytes) {
             self.next = batch.first;
             self.file = self.ring.begin(self.segment_bytes)?;
             let (origin, place) = (self.head.origin.clone(), self.head.place + 1);

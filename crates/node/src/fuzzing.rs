@@ -42,7 +42,9 @@ pub fn peer_frames(bytes: &[u8]) {
 /// Decodes one message without its frame, because the checksum of the frame would stop most inputs of a fuzzer. A
 /// message that can be decoded must survive another encoding and decoding.
 pub fn message(bytes: &[u8]) {
-    if let Ok(message) = cartwheel_wire::decode_message(Bytes::copy_from_slice(bytes)) {
+    if let Ok(message) =
+        cartwheel_wire::AmendmentReader::default().decode_message(Bytes::copy_from_slice(bytes))
+    {
         let decoded = cartwheel_wire::decode_message(cartwheel_wire::encode_message(&message));
         assert_eq!(decoded.ok(), Some(message), "a message survives its encoding");
     }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 
 use cartwheel_core::Key;
+use cartwheel_core::datatype::SMALL_BYTES_MAX;
 use cartwheel_core::replica::Update;
 use cartwheel_core::storage::{StorageCompletion, Ticket};
 
@@ -132,8 +133,11 @@ impl Committer {
             if !self.cancellations.take(queued.ticket) {
                 continue;
             }
-            bytes += queued.update.value_bytes();
             applied.push(queued.apply(batch));
+            bytes += match queued.update.value_bytes() {
+                SMALL_BYTES_MAX.. if batch.amends(&queued.key) => 0,
+                value_bytes => value_bytes,
+            };
             updates.push(queued);
         }
         (updates, applied)

@@ -10,6 +10,7 @@
 
 mod background;
 mod batch;
+mod chain;
 mod compaction;
 mod damaged_tables;
 mod error;
@@ -37,6 +38,7 @@ use lsm_tree::{AbstractTree, Slice, Tree};
 
 use self::background::{BackgroundThreads, Tasks};
 pub use self::batch::{Batch, BatchWriter, Change};
+pub use self::chain::StoredValue;
 pub use self::damaged_tables::Remains;
 pub use self::error::EngineError;
 use self::files::Directory;
@@ -227,7 +229,7 @@ impl Database {
 
     /// Applies `batch` as a whole. It is visible when this returns, and durable after [`sync`](Self::sync), which must
     /// be called before the next batch. After [`EngineError::NoRoom`], nothing has changed.
-    pub fn commit(&self, batch: Batch) -> Result<(), EngineError> {
+    pub fn commit(&self, mut batch: Batch) -> Result<(), EngineError> {
         if self.shared.is_memory_full() {
             // Either there was too little free space to freeze this generation, or there was no batch since it was read
             // from the journal.
@@ -238,15 +240,20 @@ impl Database {
         }
         self.shared.wait_for_merges();
         let mut journal = lock(&self.shared.journal);
+        let active = self.shared.active();
+        batch.find_bases(|key, amendment| active.read().base_for(key, amendment))?;
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
         let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
         records.for_each(|change| self.token_filter.add(&change.key));
         let noted = self.shared.sweeps.note(batch.changes());
-        let active = self.shared.active();
         let mut maps = active.write();
         let before = maps.bytes;
-        maps.apply(sequence, batch.into_changes(), self.shared.snapshots.latest());
+        let last_snapshot = self.shared.snapshots.latest();
+        for amendment in batch.take_amendments() {
+            assert!(maps.amend(sequence, amendment, last_snapshot), "the base of an amendment has changed");
+        }
+        maps.apply(sequence, batch.into_changes(), last_snapshot);
         let added = maps.bytes.saturating_sub(before);
         drop(maps);
         drop(noted);
@@ -320,10 +327,12 @@ impl Database {
             let view = self.shared.view().clone();
             let recent = view.generations.iter().find_map(|it| it.read().latest(Keyspace::Records, &key));
             let latest = match recent {
-                None => view.tables[Keyspace::Records as usize].latest(&key)?,
-                recent => recent,
+                None => {
+                    view.tables[Keyspace::Records as usize].latest(&key)?.map(|(at, it)| (at, it.is_some()))
+                }
+                Some((written, value)) => Some((written, value.is_some())),
             };
-            Ok(latest.is_some_and(|(written, value)| written < sequence && value.is_some()).then_some(key))
+            Ok(latest.is_some_and(|(written, is_set)| written < sequence && is_set).then_some(key))
         });
         uncovered.filter_map(Result::transpose)
     }
@@ -334,6 +343,10 @@ impl Database {
     }
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
+        Ok(self.stored_value(keyspace, key)?.map(StoredValue::into_whole))
+    }
+
+    pub fn stored_value(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<StoredValue>, EngineError> {
         if keyspace == Keyspace::Records && self.token_filter.excludes(key) {
             return Ok(None);
         }
@@ -344,7 +357,7 @@ impl Database {
         // A read from the disk must not delay the threads that change the view.
         let tables = Arc::clone(&view.tables[keyspace as usize]);
         drop(view);
-        tables.get(key)
+        Ok(tables.get(key)?.map(StoredValue::Whole))
     }
 
     pub fn snapshot(&self) -> Snapshot {

@@ -38,18 +38,20 @@ use cartwheel_core::replica::Record;
 use cartwheel_core::ring::{Partition, Token};
 use cartwheel_core::storage::StorageError;
 use cartwheel_core::version::Siblings;
-use cartwheel_wire::{decode_key, encode_key, key_fits};
+use cartwheel_wire::{decode_key, encode_key, is_amendment, key_fits};
 use indexmap::IndexMap;
 use lsm_tree::Slice;
 
 use crate::cluster_file;
-use crate::database::{Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Snapshot};
+use crate::database::{
+    Batch, Builder, Database, EngineError, Gaps, KEYSPACES, KeyRange, Keyspace, Snapshot, StoredValue,
+};
 use crate::error::OpenError;
 use crate::fault::Faults;
 use crate::file_system::{TEMPORARY, parent_of, remove_directory, sync_directory, with_suffix};
 use crate::identity::Identity;
 use crate::lock::DirectoryLock;
-use crate::record::decode_with_checksum;
+use crate::record::{Damage, decode_with_checksum};
 use crate::scrub::Scrub;
 use crate::sync::lock;
 use crate::trees::{KeyCounts, Trees};
@@ -96,7 +98,7 @@ pub struct RecordChange {
     /// The stored record is damaged, and the batch replaces it.
     pub is_damaged: bool,
     pub now: Option<Record>,
-    /// `now` in the format of the disk. It is set as soon as an update has changed the record.
+    /// `now` in the format of the disk, or its amendment to `before`. It is set as soon as an update has changed the record.
     pub encoded: Option<Bytes>,
 }
 
@@ -362,8 +364,12 @@ impl Engine {
             tracing::error!(bytes = key.key().len(), "refused a key that is too long to store");
             return Err(StorageError::Failed);
         }
-        let encoded = self.db.get(Keyspace::Records, disk_key).map_err(|error| self.read_failed(&error))?;
-        encoded.map(|encoded| decode_or_log(key, disk_key, &take(encoded))).transpose()
+        let decode = |stored| match stored {
+            StoredValue::Whole(encoded) => decode_or_log(key, disk_key, &take(encoded)),
+            StoredValue::Chain(chain) => chain.decode().map_err(|damage| log_damage(key, &damage)),
+        };
+        let stored = self.db.stored_value(Keyspace::Records, disk_key);
+        stored.map_err(|error| self.read_failed(&error))?.map(decode).transpose()
     }
 
     /// Commits `changes` together. They are visible when this returns, and durable after the next [`sync`](Self::sync).
@@ -375,8 +381,11 @@ impl Engine {
                 self.unindex_hints(&mut batch, disk_key)?;
                 self.unindex_entries(&mut batch, &change.key)?;
             }
-            match &change.encoded {
-                Some(encoded) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),
+            match change.encoded.as_ref().zip(change.now.as_ref()) {
+                Some((encoded, now)) if is_amendment(encoded) => {
+                    batch.amend(disk_key.clone(), encoded.clone(), now.clone());
+                }
+                Some((encoded, _)) => batch.insert(Keyspace::Records, disk_key.clone(), encoded.clone()),
                 None => batch.remove(Keyspace::Records, disk_key.clone()),
             }
             tombstones::index_tombstone(&mut batch, disk_key, change);
@@ -501,10 +510,12 @@ fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
 }
 
 fn decode_or_log(key: &Key, disk_key: &[u8], encoded: &Bytes) -> Result<Record, StorageError> {
-    decode_with_checksum(disk_key, encoded).map_err(|damage| {
-        tracing::error!(%key, %damage, "a stored record is corrupt");
-        StorageError::Corrupt
-    })
+    decode_with_checksum(disk_key, encoded).map_err(|damage| log_damage(key, &damage))
+}
+
+fn log_damage(key: &Key, damage: &Damage) -> StorageError {
+    tracing::error!(%key, %damage, "a stored record is corrupt");
+    StorageError::Corrupt
 }
 
 fn hint_key(home: NodeId, disk_key: &[u8]) -> Vec<u8> {

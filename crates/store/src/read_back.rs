@@ -37,7 +37,7 @@ pub enum Novelty {
 
 #[derive(Debug, Error)]
 pub enum ReadBackError {
-    #[error("{0} has no engine of format 2; name a directory such as data.old-1, or engine.damaged-1")]
+    #[error("{0} has no engine of format 2 or 3; name a directory such as data.old-1, or engine.damaged-1")]
     NoEngine(String),
     #[error("the disk has too little free space; what was merged so far stays")]
     NoRoom,

@@ -13,8 +13,8 @@ use crate::error::OpenError;
 use crate::file_system::{is_unreadable, replace};
 
 /// The format of the data directories that this release writes, and the latest one that it can read. In format 1, the
-/// engine was fjall (see [`upgrade`](crate::upgrade)).
-pub const FORMAT: u64 = 2;
+/// engine was fjall, and in format 2, the journal has no amendments (see [`upgrade`](crate::upgrade)).
+pub const FORMAT: u64 = 3;
 
 const CHECKSUM: &str = "crc32c = ";
 

@@ -1,6 +1,7 @@
-//! Upgrades a data directory from format 1 to the current format, at the first start of a release that knows both.
+//! Upgrades a data directory to the current format, at the first start of a release that knows both. An engine of format 2 is also
+//! one of format 3, so there only the identity file changes, which keeps earlier releases away.
 //!
-//! The upgrade creates the new engine beside the old one, which stays unchanged until the new one has taken its place.
+//! From format 1, the upgrade creates the new engine beside the old one, which stays unchanged until the new one has taken its place.
 //! So after a crash at any point, the next start repeats some of the work, and nothing is lost. The upgrade needs free
 //! space for the content of the old engine's journal. The two engines share their tables.
 
@@ -15,6 +16,7 @@ use crate::engine;
 use crate::error::OpenError;
 use crate::file_system::{remove_directory, rename, sync_directory};
 use crate::identity::Identity;
+use crate::state_file::{FORMAT, StateFile};
 
 struct Upgrade {
     dir: PathBuf,
@@ -33,12 +35,15 @@ const STEPS: [Step; 5] = [
     Upgrade::remove_old_engine,
 ];
 
-/// Upgrades the data directory `dir` of `identity`, if it has format 1. No other process may have the directory open.
+/// Upgrades the data directory `dir` of `identity`, if it has an earlier format. No other process may have the directory open.
 pub fn upgrade(dir: &Path, identity: &Identity, store: StoreId) -> Result<(), OpenError> {
     let upgrade = Upgrade { dir: dir.to_owned(), identity: identity.clone(), store };
     upgrade.handle_interrupted()?;
     if !format_1::exists(&engine::directory(dir)) {
-        return Ok(());
+        let is_earlier = |file: StateFile| file.number("format").is_ok_and(|format| format < FORMAT);
+        // The repair writes a damaged identity file anew.
+        let is_earlier = StateFile::read(&Identity::path(dir)).is_ok_and(|file| file.is_some_and(is_earlier));
+        return if is_earlier { upgrade.refuse_older_releases() } else { Ok(()) };
     }
     tracing::info!(dir = %dir.display(), "the data is of an older format: it is upgraded");
     STEPS.iter().try_for_each(|step| step(&upgrade))?;
@@ -76,8 +81,8 @@ impl Upgrade {
         sync_directory(&self.dir).map_err(OpenError::io("sync", &self.dir))
     }
 
-    /// Writes the new format to the identity file, which older releases read first. Without this, they would not
-    /// recognise the new engine, and treat the directory as one without an engine.
+    /// Writes the new format to the identity file, which older releases read first. Without this, they would take
+    /// the engine for a missing or a damaged one.
     fn refuse_older_releases(&self) -> Result<(), OpenError> {
         self.identity.write(&self.dir, self.store)
     }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::{Input, NodeInput};
 use cartwheel_flight::{BootStart, Limits, Origin, RecordOutcome, Recorder, Values};
-use cartwheel_sim::{NodeStep, Observers, Scenario, StepCause, run_observed};
+use cartwheel_sim::{NodeStep, Observers, Scenario, ScenarioFile, StepCause};
 use tempfile::TempDir;
 
 pub const UNLIMITED: Limits = Limits { bytes_max: 1 << 40, free_min: 0 };
@@ -35,6 +35,16 @@ pub struct RecordedRun {
 /// If `replace` returns an input, the recorder gets that one instead of the real one.
 pub fn record_simulation(
     scenario: &Scenario,
+    seed: u64,
+    values: Values,
+    limits: Limits,
+    replace: &mut dyn FnMut(u64, &Input) -> Option<Input>,
+) -> RecordedRun {
+    record_file(&scenario.clone().into(), seed, values, limits, replace)
+}
+
+pub fn record_file(
+    scenario: &ScenarioFile,
     seed: u64,
     values: Values,
     limits: Limits,
@@ -74,7 +84,7 @@ pub fn record_simulation(
     };
     let mut observers = Observers::default();
     observers.on_node_step = Some(&mut record);
-    run_observed(scenario, seed, observers);
+    scenario.run_observed(seed, observers);
     drop(recorders);
     RecordedRun { dir, inputs }
 }

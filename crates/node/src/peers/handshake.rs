@@ -24,7 +24,9 @@ use crate::tls::{Proof, Transport};
 const MAGIC: [u8; 8] = *b"\x89cwheel\n";
 /// The first byte of a TLS connection: a handshake, or an alert because the other side expected a TLS handshake.
 const TLS_RECORDS: [u8; 2] = [0x16, 0x15];
-const VERSIONS: std::ops::RangeInclusive<u32> = 1..=1;
+const VERSIONS: std::ops::RangeInclusive<u32> = 1..=AMENDMENTS_VERSION;
+/// From this version on, a message with large sets or maps can be an [amendment](cartwheel_wire::AmendmentWriter).
+pub(crate) const AMENDMENTS_VERSION: u32 = 2;
 /// This limit applies to each handshake frame, before the caller is known.
 pub(crate) const HELLO_BYTES_MAX: usize = 4096;
 
@@ -176,14 +178,14 @@ impl Credentials {
         Self { cluster: cluster.to_owned(), node: node.to_owned(), ..Self::default() }
     }
 
-    /// `callee` is the name of the node that should answer.
+    /// `callee` is the name of the node that should answer. The function returns the version of the protocol.
     pub async fn call(
         &self,
         callee: &str,
         intent: Intent,
         reader: &mut FrameReader<impl AsyncRead + Unpin>,
         writer: &mut (impl AsyncWrite + Unpin),
-    ) -> Result<(), HandshakeError> {
+    ) -> Result<u32, HandshakeError> {
         let hello = Hello {
             version_min: *VERSIONS.start(),
             version_max: *VERSIONS.end(),
@@ -201,7 +203,7 @@ impl Credentials {
         let answer: Answer = receive(reader).await?;
         match (answer.version, answer.occupied) {
             (Some(_), _) if hello.is_inquiry && !answer.takes_inquiry => Err(HandshakeError::NoInquiries),
-            (Some(version), _) if VERSIONS.contains(&version) => Ok(()),
+            (Some(version), _) if VERSIONS.contains(&version) => Ok(version),
             (Some(version), _) => Err(HandshakeError::Version(version)),
             (None, Some(ActiveBoot { store, life, is_proven })) => {
                 let occupied = BootConflict { by: BootId { store: StoreId(store), life }, is_proven };
@@ -340,7 +342,7 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<(), String>, Result<Caller, String>) {
+    ) -> (Result<u32, String>, Result<Caller, String>) {
         handshake_with(&PLAIN, caller, name, callee).await
     }
 
@@ -349,7 +351,7 @@ mod tests {
         caller: &Credentials,
         name: &str,
         callee: &Credentials,
-    ) -> (Result<(), String>, Result<Caller, String>) {
+    ) -> (Result<u32, String>, Result<Caller, String>) {
         let (here, there) = tokio::io::duplex(1024);
         let ((here_in, mut here_out), (there_in, mut there_out)) =
             (tokio::io::split(here), tokio::io::split(there));
@@ -374,12 +376,12 @@ mod tests {
                 intent: Intent::Messages,
                 callee: Callee::Intended,
             };
-            assert_eq!(result, (Ok(()), Ok(caller)));
+            assert_eq!(result, (Ok(AMENDMENTS_VERSION), Ok(caller)));
         }
     }
 
     #[tokio::test]
-    async fn an_older_release_gets_no_question() {
+    async fn an_older_release_gets_no_question_and_no_amendment() {
         let mut answer = Vec::new();
         send(&mut answer, &Answer { version: Some(1), ..Answer::default() })
             .await
@@ -388,6 +390,10 @@ mod tests {
         let result =
             credentials("shop", "n1").call("n2", Intent::Inquiry, &mut reader, &mut Vec::new()).await;
         assert!(matches!(result, Err(HandshakeError::NoInquiries)), "{result:?}");
+        let mut reader = FrameReader::new(&answer[..], HELLO_BYTES_MAX);
+        let version =
+            credentials("shop", "n1").call("n2", Intent::Messages, &mut reader, &mut Vec::new()).await;
+        assert!(version.is_ok_and(|version| version < AMENDMENTS_VERSION));
     }
 
     #[tokio::test]

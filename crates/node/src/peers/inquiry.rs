@@ -88,7 +88,7 @@ pub(crate) async fn ask(
     question: &Question,
 ) -> Result<(Bytes, Measurement), String> {
     let exchange = async {
-        let (mut reader, mut writer) = outgoing::connect(peer, credentials, Intent::Inquiry).await?;
+        let ((mut reader, mut writer), _) = outgoing::connect(peer, credentials, Intent::Inquiry).await?;
         reader.payload_max = REPLY_BYTES_MAX + QUESTION_BYTES_MAX;
         let (asked_us, asked_at) = (runtime::unix_micros(), tokio::time::Instant::now());
         send(&mut writer, question).await?;

@@ -9,6 +9,7 @@ use cartwheel_core::ClockReading;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::membership::Callee;
 use cartwheel_core::message::Message;
+use cartwheel_wire::{AmendmentReader, DecodeError, is_amendment};
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
@@ -39,7 +40,7 @@ pub(crate) enum PeerInput {
     Message {
         from: NodeId,
         message: Message,
-        /// The encoded message. It is `None` if this node made the message itself.
+        /// The encoded message. It is `None` if this node made the message itself, or got it as an amendment.
         bytes: Option<Bytes>,
     },
     /// Another process has connected under the name of `node`. The server sends a ping to the process that this node
@@ -142,13 +143,14 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
     inbox: &Inbox,
     mut unknown_permit: Option<OwnedSemaphorePermit>,
 ) -> String {
+    let mut amendments = AmendmentReader::default();
     loop {
         let payload = match reader.next().await {
             Ok(Some(payload)) => payload,
             Ok(None) => return "closed".to_owned(),
             Err(error) => return error.to_string(),
         };
-        match cartwheel_wire::decode_message(payload.clone()) {
+        match amendments.decode_message(payload.clone()) {
             Ok(message) if !callee.takes(&message) => {}
             Ok(message) => {
                 // The messages of one read have arrived at the same time.
@@ -157,11 +159,14 @@ async fn read_messages<R: tokio::io::AsyncRead + Unpin>(
                 }
                 // If the cluster now knows the node, make room for another unknown node.
                 unknown_permit = unknown_permit.filter(|_| !inbox.roster.knows(from));
-                let input = PeerInput::Message { from, message, bytes: Some(payload) };
+                let bytes = Some(payload).filter(|payload| !is_amendment(payload));
+                let input = PeerInput::Message { from, message, bytes };
                 if inbox.peer_inputs.send(input).await.is_err() {
                     return STOPPING.to_owned();
                 }
             }
+            // On a new connection, the peer sends each large value whole first.
+            Err(error @ DecodeError::NoBase) => return error.to_string(),
             // A newer peer may send messages that this version does not know. Messages may get lost anyway, so skip
             // this one.
             Err(error) => {

@@ -17,6 +17,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use cartwheel_core::id::NodeId;
 use cartwheel_core::message::{MembershipMessage, Message};
+use cartwheel_wire::AmendmentWriter;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::{Notify, mpsc};
@@ -25,7 +26,7 @@ use tokio::time::timeout;
 use crate::config::endpoint::Endpoint;
 use crate::peers::clocks::ClockReport;
 use crate::peers::frame::{self, FrameReader};
-use crate::peers::handshake::{Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
+use crate::peers::handshake::{AMENDMENTS_VERSION, Credentials, HELLO_BYTES_MAX, HandshakeError, Intent};
 use crate::peers::listener::PeerInput;
 use crate::planted_bugs::PlantedBug;
 use crate::runtime::jittered;
@@ -204,10 +205,10 @@ impl Peer {
         }
     }
 
-    fn take_batch(&self, out: &mut BytesMut) -> usize {
+    fn take_batch(&self, out: &mut BytesMut, amendments: &mut Option<AmendmentWriter>) -> usize {
         for taken in 0..BATCH_MAX {
             let Some(message) = self.queue().pop() else { return taken };
-            write_message(out, &message, self);
+            write_message(out, &message, self, amendments);
             if out.len() >= BATCH_BYTES {
                 return taken + 1;
             }
@@ -227,7 +228,7 @@ pub(crate) async fn run(
     loop {
         peer.wait_for_message().await;
         let reason = match connect(&peer, &credentials, Intent::Messages).await {
-            Ok(connection) => {
+            Ok((connection, version)) => {
                 tracing::info!(peer = peer.name, address = %peer.address(), "connected");
                 peer.connects.fetch_add(1, Ordering::Relaxed);
                 peer.has_failed.store(false, Ordering::Relaxed);
@@ -238,7 +239,7 @@ pub(crate) async fn run(
                 let reason = tokio::select! {
                     biased; // Write nothing more to a connection that is to be replaced.
                     () = peer.reconnect_requested.notified() => HandshakeError::Abandoned,
-                    reason = send_messages(&peer, connection) => reason,
+                    reason = send_messages(&peer, connection, version) => reason,
                 };
                 peer.is_connected.store(false, Ordering::Relaxed);
                 reason
@@ -272,12 +273,13 @@ pub(crate) async fn run(
 pub(crate) type Connection = (FrameReader<tokio::io::ReadHalf<Stream>>, tokio::io::WriteHalf<Stream>);
 
 /// Connects to the address that the peer has reported, or else to the one from which it has last connected, or else to the
-/// one in the configuration. In all cases the handshake checks that the right node answers.
+/// one in the configuration. In all cases the handshake checks that the right node answers. The function also returns the
+/// version of the protocol.
 pub(crate) async fn connect(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<Connection, HandshakeError> {
+) -> Result<(Connection, u32), HandshakeError> {
     let reported = peer.address();
     match connect_to_first(&reported, peer.address_of_last_call(&reported), peer, credentials, intent).await {
         Ok(connection) => Ok(connection),
@@ -295,7 +297,7 @@ async fn connect_to_first(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<Connection, HandshakeError> {
+) -> Result<(Connection, u32), HandshakeError> {
     let first = connect_to(preferred, peer, credentials, intent);
     let Some(other) = other else { return first.await };
     let second = async {
@@ -317,7 +319,7 @@ async fn connect_to(
     peer: &Peer,
     credentials: &Credentials,
     intent: Intent,
-) -> Result<Connection, HandshakeError> {
+) -> Result<(Connection, u32), HandshakeError> {
     let stream =
         with_timeout(CONNECT_TIMEOUT, "connecting", TcpStream::connect(address.host_and_port())).await?;
     stream.set_nodelay(true).map_err(frame::FrameError::Io)?;
@@ -325,14 +327,15 @@ async fn connect_to(
         let stream = credentials.tls.connect(stream, &peer.name).await.map_err(HandshakeError::Tls)?;
         let (reader, mut writer) = tokio::io::split(stream);
         let mut reader = FrameReader::new(reader, HELLO_BYTES_MAX);
-        credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
-        Ok((reader, writer))
+        let version = credentials.call(&peer.name, intent, &mut reader, &mut writer).await?;
+        Ok(((reader, writer), version))
     };
     timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(|_| timeout_error("the handshake"))?
 }
 
 /// Returns the reason why the connection ended.
-async fn send_messages(peer: &Peer, (mut reader, mut writer): Connection) -> HandshakeError {
+async fn send_messages(peer: &Peer, (mut reader, mut writer): Connection, version: u32) -> HandshakeError {
+    let mut amendments = (version >= AMENDMENTS_VERSION).then(AmendmentWriter::default);
     let mut out = BytesMut::new();
     loop {
         tokio::select! {
@@ -343,7 +346,7 @@ async fn send_messages(peer: &Peer, (mut reader, mut writer): Connection) -> Han
             },
             () = peer.wait_for_message() => {}
         }
-        let messages = peer.take_batch(&mut out);
+        let messages = peer.take_batch(&mut out, &mut amendments);
         if peer.planted_bug == Some(PlantedBug::LoneFrameUnflushed) && messages == 1 {
             drop(writer.write_all(&out).await);
             out.clear();
@@ -369,10 +372,20 @@ async fn write<W: AsyncWrite + Unpin>(writer: &mut W, mut out: &[u8]) -> Result<
 }
 
 /// Drops the message if it is too large, because the peer would close the connection.
-fn write_message(out: &mut BytesMut, message: &Message, peer: &Peer) {
+fn write_message(
+    out: &mut BytesMut,
+    message: &Message,
+    peer: &Peer,
+    amendments: &mut Option<AmendmentWriter>,
+) {
     let max = cartwheel_wire::limits::MESSAGE_BYTES_MAX;
-    let bytes = frame::put(out, max, |out| cartwheel_wire::put_message(out, message));
+    let bytes = frame::put(out, max, |out| match amendments {
+        Some(amendments) => amendments.put_message(out, message),
+        None => cartwheel_wire::put_message(out, message),
+    });
     if bytes > max {
+        // The peer never gets the bases in this message.
+        *amendments = amendments.take().map(|_| AmendmentWriter::default());
         tracing::error!(peer = peer.name, bytes, max, "message too large; not sent");
         peer.queue().count(message);
     }

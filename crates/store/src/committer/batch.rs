@@ -2,7 +2,7 @@ use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::replica::{Change, Record, Update, UpdateError};
 use cartwheel_core::storage::StorageError;
-use cartwheel_wire::encode_key;
+use cartwheel_wire::{encode_key, encode_record_amendment, is_amendment};
 use indexmap::map::Entry;
 
 use crate::database::EngineError;
@@ -46,7 +46,11 @@ impl<'a> Batch<'a> {
             Err(refused) => return Ok(Err(refused)),
         };
         if now != record.now {
-            let encoded = now.as_ref().map(|now| encode_or_log(key, &disk_key, now)).transpose()?;
+            let encode = |now| match record.before.as_ref().and_then(|it| encode_record_amendment(it, now)) {
+                Some(amendment) => Ok(amendment.into()),
+                None => encode_or_log(key, &disk_key, now),
+            };
+            let encoded = now.as_ref().map(encode).transpose()?;
             self.record_bytes -= bytes(record);
             (record.encoded, record.now) = (encoded, now);
             self.record_bytes += bytes(record);
@@ -60,6 +64,11 @@ impl<'a> Batch<'a> {
 
     pub fn contains(&self, key: &Key) -> bool {
         self.records.contains_key(&encode_key(key))
+    }
+
+    /// Checks whether the batch has only an amendment for `key`.
+    pub fn amends(&self, key: &Key) -> bool {
+        self.records.get(&encode_key(key)).and_then(|it| it.encoded.as_deref()).is_some_and(is_amendment)
     }
 
     pub fn record_bytes(&self) -> u64 {
@@ -79,8 +88,9 @@ impl<'a> Batch<'a> {
 
 fn bytes(RecordChange { before, encoded, .. }: &RecordChange) -> u64 {
     match encoded {
-        Some(encoded) => encoded.len() as u64,
-        None => before.as_ref().map_or(0, |record| record.siblings.value_bytes()),
+        Some(encoded) if !is_amendment(encoded) => encoded.len() as u64,
+        // The commit may have to write an amended record whole.
+        _ => before.as_ref().map_or(0, |record| record.siblings.value_bytes()),
     }
 }
 

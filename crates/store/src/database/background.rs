@@ -19,6 +19,7 @@ use std::time::{Duration, Instant};
 use cartwheel_journal::Journal;
 use lsm_tree::{AbstractTree, Slice};
 
+use super::chain::StoredValue;
 use super::files::Directory;
 use super::memory::{Garbage, Generation};
 use super::tables::{TableSpan, Tables, add_tables};
@@ -435,8 +436,9 @@ impl DatabaseState {
             return Ok(());
         }
         let span = if self.is_room_scarce() { TableSpan::Narrow } else { TableSpan::Any };
-        let entries =
-            maps.entries(keyspace).map(|(key, sequence, value)| (key.clone(), sequence, value.clone()));
+        let entries = maps.entries(keyspace).map(|(key, sequence, value)| {
+            (key.clone(), sequence, value.clone().map(StoredValue::into_whole))
+        });
         self.add_tables(keyspace, span, entries.map(Ok))
     }
 

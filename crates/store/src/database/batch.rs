@@ -9,16 +9,22 @@
 //! | 2 | length of the key |
 //! | 4 | length of the value |
 //! | rest | the key, then the value |
+//!
+//! The [amendment](super::chain) of a record has 128 in the place of the keyspace. Its value begins with the number of the batch
+//! that has last written the record, in 8 bytes.
 
 use std::mem;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use cartwheel_core::replica::Record;
 use lsm_tree::Slice;
 
 use super::removals::Removal;
 use super::{Database, EngineError, KEYSPACES, Keyspace};
+use crate::record::encode_with_checksum;
 
 const HEAD_BYTES: usize = 8;
+const AMENDMENT: u8 = 128;
 
 /// A [`BatchWriter`] writes a batch when it has reached this size.
 const WRITER_BATCH_BYTES: usize = 1 << 20;
@@ -32,16 +38,27 @@ pub struct Change {
     pub value: Option<Slice>,
 }
 
+#[derive(Clone, Debug)]
+pub struct Amendment {
+    pub key: Slice,
+    /// The batch that has written the record before.
+    pub base: u64,
+    pub bytes: Slice,
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
+    /// These records have a key and an amendment. The commit decides whether the amendment is enough.
+    amended_records: Vec<(Slice, Slice, Record)>,
+    amendments: Vec<Amendment>,
     /// The encoded size of the changes.
     bytes: usize,
 }
 
 impl Batch {
     pub fn with_capacity(changes: usize) -> Self {
-        Self { changes: Vec::with_capacity(changes), bytes: 0 }
+        Self { changes: Vec::with_capacity(changes), ..Self::default() }
     }
 
     /// Sets `key` to `value`. Like `remove` and `push`, it panics if the key is empty or longer than [`KEY_BYTES_MAX`].
@@ -59,8 +76,32 @@ impl Batch {
         self.changes.push(change);
     }
 
+    /// Sets `key` to `record`. `amendment` must lead there from the stored record, and the batch must not change the key otherwise.
+    pub fn amend(&mut self, key: impl Into<Slice>, amendment: impl Into<Slice>, record: Record) {
+        self.amended_records.push((key.into(), amendment.into(), record));
+    }
+
+    /// Writes an amended record whole unless `base_for` finds the batch that its amendment can follow.
+    pub fn find_bases(&mut self, base_for: impl Fn(&Slice, &[u8]) -> Option<u64>) -> Result<(), EngineError> {
+        for (key, bytes, record) in mem::take(&mut self.amended_records) {
+            match base_for(&key, &bytes) {
+                Some(base) => self.amendments.push(Amendment { key, base, bytes }),
+                None => {
+                    let whole = encode_with_checksum(&key, &record);
+                    let whole = whole.map_err(|error| EngineError::Journal(error.to_string()))?;
+                    self.insert(Keyspace::Records, key, Bytes::from(whole));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub fn take_amendments(&mut self) -> Vec<Amendment> {
+        mem::take(&mut self.amendments)
+    }
+
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty()
+        self.changes.is_empty() && self.amended_records.is_empty()
     }
 
     pub fn changes(&self) -> &[Change] {
@@ -77,15 +118,25 @@ impl Batch {
 
     pub fn encode(&self, into: &mut Vec<u8>) {
         into.reserve(self.bytes);
-        for Change { keyspace, key, value } in &self.changes {
-            let bytes = value.as_deref().unwrap_or_default();
+        let mut put = |kind: [u8; 2], key: &[u8], value: [&[u8]; 2]| {
             let key_bytes = u16::try_from(key.len()).expect("checked when it was added");
-            let value_bytes = u32::try_from(bytes.len()).expect("a value has less than 4 GiB");
-            into.extend([*keyspace as u8, u8::from(value.is_some())]);
+            let value_bytes =
+                u32::try_from(value[0].len() + value[1].len()).expect("a value has less than 4 GiB");
+            into.extend(kind);
             into.extend(key_bytes.to_le_bytes());
             into.extend(value_bytes.to_le_bytes());
             into.extend_from_slice(key);
-            into.extend_from_slice(bytes);
+            value.into_iter().for_each(|piece| into.extend_from_slice(piece));
+        };
+        for Amendment { key, base, bytes } in &self.amendments {
+            put([AMENDMENT, 1], key, [&base.to_le_bytes(), bytes]);
+        }
+        for Change { keyspace, key, value } in &self.changes {
+            put(
+                [*keyspace as u8, u8::from(value.is_some())],
+                key,
+                [&[], value.as_deref().unwrap_or_default()],
+            );
         }
     }
 
@@ -97,8 +148,17 @@ impl Batch {
             let (key, rest) = rest.split_at_checked(u16::from_le_bytes(key).into())?;
             let value_bytes = u32::from_le_bytes([*a, *b, *c, *d]);
             let (value, rest) = rest.split_at_checked(usize::try_from(value_bytes).ok()?)?;
-            let keyspace = *KEYSPACES.get(usize::from(*keyspace))?;
-            batch.push(Change { keyspace, key: key.into(), value: (*is_set == 1).then(|| value.into()) });
+            if *keyspace == AMENDMENT {
+                let (base, value) = value.split_first_chunk()?;
+                batch.amendments.push(Amendment {
+                    key: key.into(),
+                    base: u64::from_le_bytes(*base),
+                    bytes: value.into(),
+                });
+            } else {
+                let keyspace = *KEYSPACES.get(usize::from(*keyspace))?;
+                batch.push(Change { keyspace, key: key.into(), value: (*is_set == 1).then(|| value.into()) });
+            }
             bytes = rest;
         }
         Some(batch)

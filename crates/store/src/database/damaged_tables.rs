@@ -10,6 +10,7 @@ use lsm_tree::merge::Merger;
 use lsm_tree::table::{Scanner, Writer, block};
 use lsm_tree::{Cache, Checksum, CompressionType, InternalValue, Slice, Table, ValueType};
 
+use super::chain::StoredValue;
 use super::gaps::{ALL_TOKENS, Gaps, Tokens, token_of};
 use super::memory::Generation;
 use super::opening::read_journal;
@@ -94,11 +95,11 @@ pub fn latest_records(
     recent: &Generation,
     mut tables: Vec<Versions>,
 ) -> impl Iterator<Item = Result<(Slice, u64, Slice), EngineError>> + use<> {
-    let version = |(key, sequence, value): (&Slice, u64, &Option<Slice>)| {
+    let version = |(key, sequence, value): (&Slice, u64, &Option<StoredValue>)| {
         let kind = if value.is_some() { ValueType::Value } else { ValueType::Tombstone };
         Ok(InternalValue::from_components(
             key.clone(),
-            value.clone().unwrap_or_else(Slice::empty),
+            value.clone().map_or_else(Slice::empty, StoredValue::into_whole),
             sequence,
             kind,
         ))

@@ -11,7 +11,8 @@ use indexmap::map::Entry;
 use lsm_tree::Slice;
 
 use self::map::Map;
-use super::batch::Change;
+use super::batch::{Amendment, Change};
+use super::chain::StoredValue;
 use super::{KEYSPACES, KeyRange, Keyspace};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
@@ -22,7 +23,7 @@ const ENTRY_BYTES: usize = 128;
 const SORT_STEP: usize = 256;
 
 /// A key and its value. `None`: the key was removed.
-pub type Write = (Slice, Option<Slice>);
+pub type Write<V = StoredValue> = (Slice, Option<V>);
 
 /// The writes between two freezes, in one map for each keyspace. They are flushed to tables together, and their journal
 /// segments are deleted together.
@@ -47,12 +48,12 @@ struct Versions {
 
 struct Version {
     sequence: u64,
-    value: Option<Slice>,
+    value: Option<StoredValue>,
 }
 
 impl Version {
     fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.value.as_ref().map_or(0, |value| value.len())
+        ENTRY_BYTES + self.value.as_ref().map_or(0, StoredValue::bytes)
     }
 }
 
@@ -122,31 +123,55 @@ impl Maps {
         last_snapshot: Option<u64>,
     ) {
         for Change { keyspace, key, value } in changes {
-            let version = Version { sequence, value };
-            // The keys of a batch share their memory, so a key takes space even if the map already has it.
-            self.bytes += key.len() + version.bytes();
-            match self.keyspaces[keyspace as usize].entry(key) {
-                Entry::Vacant(entry) => drop(entry.insert(Versions { latest: version, earlier: Vec::new() })),
-                Entry::Occupied(mut entry) => self.bytes -= entry.get_mut().replace(version, last_snapshot),
-            }
+            let value = value.map(StoredValue::Whole);
+            self.set(keyspace, key, Version { sequence, value }, last_snapshot);
         }
         self.sequence = sequence;
     }
 
+    /// Returns the batch that has last written the record `key`, if `amendment` can follow it in this generation.
+    pub fn base_for(&self, key: &[u8], amendment: &[u8]) -> Option<u64> {
+        let (sequence, value) = self.latest(Keyspace::Records, key)?;
+        value?.has_room_for(amendment).then_some(sequence)
+    }
+
+    /// Applies an amendment of the batch `sequence`. It returns false, and changes nothing, if its base is missing.
+    pub fn amend(&mut self, sequence: u64, amendment: Amendment, last_snapshot: Option<u64>) -> bool {
+        let Amendment { key, base, bytes } = amendment;
+        let latest = self.latest(Keyspace::Records, &key).filter(|(written, _)| *written == base);
+        let Some((_, Some(latest))) = latest else { return false };
+        // A snapshot that keeps the earlier value shares it with the new one.
+        let is_shared = last_snapshot.is_some_and(|snapshot| snapshot >= base);
+        let value = Some(latest.amended(&key, bytes));
+        self.set(Keyspace::Records, key, Version { sequence, value }, last_snapshot);
+        self.bytes -= if is_shared { latest.bytes() } else { 0 };
+        true
+    }
+
+    #[inline]
+    fn set(&mut self, keyspace: Keyspace, key: Slice, version: Version, last_snapshot: Option<u64>) {
+        // The keys of a batch share their memory, so a key takes space even if the map already has it.
+        self.bytes += key.len() + version.bytes();
+        match self.keyspaces[keyspace as usize].entry(key) {
+            Entry::Vacant(entry) => drop(entry.insert(Versions { latest: version, earlier: Vec::new() })),
+            Entry::Occupied(mut entry) => self.bytes -= entry.get_mut().replace(version, last_snapshot),
+        }
+    }
+
     /// Returns the value that a key had after the batch `sequence`. The outer `None` means that this generation had not
     /// changed the key by then.
-    pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<Slice>> {
+    pub fn as_of(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<&Option<StoredValue>> {
         self.keyspaces[keyspace as usize].get(key)?.as_of(sequence)
     }
 
     /// Returns the last change of a key, with the sequence number of its batch.
-    pub fn latest(&self, keyspace: Keyspace, key: &[u8]) -> Option<(u64, Option<Slice>)> {
+    pub fn latest(&self, keyspace: Keyspace, key: &[u8]) -> Option<(u64, Option<StoredValue>)> {
         let Version { sequence, value } = &self.keyspaces[keyspace as usize].get(key)?.latest;
         Some((*sequence, value.clone()))
     }
 
     /// Returns all entries of a keyspace in order, with the sequence numbers of their batches.
-    pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = (&Slice, u64, &Option<Slice>)> {
+    pub fn entries(&self, keyspace: Keyspace) -> impl Iterator<Item = (&Slice, u64, &Option<StoredValue>)> {
         let entries = self.keyspaces[keyspace as usize].sorted();
         entries.map(|(key, Versions { latest, .. })| (key, latest.sequence, &latest.value))
     }
@@ -199,7 +224,7 @@ impl Versions {
         old.bytes()
     }
 
-    fn as_of(&self, sequence: u64) -> Option<&Option<Slice>> {
+    fn as_of(&self, sequence: u64) -> Option<&Option<StoredValue>> {
         let mut versions = iter::once(&self.latest).chain(&self.earlier);
         versions.find(|version| version.sequence <= sequence).map(|version| &version.value)
     }

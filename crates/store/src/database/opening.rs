@@ -25,6 +25,8 @@ pub struct Replay {
     pub journal: Journal<Directory>,
     pub found: DamageReport,
     removals: Vec<Removal>,
+    /// The journal has an amendment whose base it has lost.
+    has_lost_base: bool,
 }
 
 impl Database {
@@ -32,11 +34,11 @@ impl Database {
     pub fn open(path: &Path) -> Result<(Self, DamageReport), EngineError> {
         let mut opening = Opening::new(path);
         let trees = try_each(|keyspace| opening.open_tree(keyspace))?;
-        let Replay { recent, mut journal, found, removals: mut recent_removals } =
+        let Replay { recent, mut journal, found, removals: mut recent_removals, has_lost_base } =
             read_journal(path, in_tables(&trees))?;
         let removals = opening.open_removals(&trees)?;
         let through = removals.header().through;
-        if found.is_loss() || journal.last_sequence() < through {
+        if found.is_loss() || has_lost_base || journal.last_sequence() < through {
             let (engine, last) = (path.display(), journal.last_sequence());
             tracing::error!(%engine, %found, last, synced = through.max(last), "the journal is damaged");
             Gaps::add(path, [ALL_TOKENS])?;
@@ -53,6 +55,12 @@ impl Database {
         removals.note_synced(journal.last_sequence() - u64::from(!journal.is_durable()));
         let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
         database.repairs = opening.repairs;
+        if has_lost_base {
+            // Otherwise, each start would find the same loss, and repair the store again.
+            let emptied = database.shared.empty_journal();
+            _ = emptied
+                .inspect_err(|error| tracing::warn!(%error, "the next start will repair the store again"));
+        }
         if opening.suspects.is_some() {
             fs::remove_file(path.join(SUSPECT))?;
         }
@@ -76,8 +84,8 @@ impl Database {
         let tables = try_each(|keyspace| checked_tables(&path.join(keyspace.name())))?;
         let in_tables =
             tables.each_ref().map(|it| it.iter().map(Table::get_highest_seqno).max().unwrap_or(0));
-        let Replay { recent, found, .. } = read_journal(path, in_tables)?;
-        if found.is_loss() {
+        let Replay { recent, found, has_lost_base, .. } = read_journal(path, in_tables)?;
+        if found.is_loss() || has_lost_base {
             return Err(EngineError::damaged(path, format!("its journal has lost data ({found})")));
         }
         if path.join(removals::FILE).exists() && Removals::open(path).is_none() {
@@ -226,8 +234,13 @@ fn in_tables(trees: &[Tree; KEYSPACES.len()]) -> [u64; KEYSPACES.len()] {
 /// Reads the journal into memory, except for the changes that the tables already have. It writes nothing.
 pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Replay, EngineError> {
     let (recent, mut removals, mut unreadable) = (Generation::default(), Vec::new(), None);
+    let mut has_lost_base = false;
     let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
-        Some(batch) => {
+        Some(mut batch) => {
+            let amendments = batch.take_amendments().into_iter();
+            for amendment in amendments.filter(|_| sequence > in_tables[Keyspace::Records as usize]) {
+                has_lost_base |= !recent.write().amend(sequence, amendment, None);
+            }
             removals.extend(batch.removals(sequence));
             let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];
             recent.write().apply(sequence, batch.into_changes().filter(is_new), None);
@@ -239,6 +252,6 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     match unreadable {
         // The checksum of the batch is right, so this is not an ordinary damage of the journal.
         Some(sequence) => Err(EngineError::damaged(path, format!("batch {sequence} of its journal is none"))),
-        None => Ok(Replay { recent, journal, found, removals }),
+        None => Ok(Replay { recent, journal, found, removals, has_lost_base }),
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use lsm_tree::Slice;
 
+use super::chain::StoredValue;
 use super::memory::{ActiveSnapshots, Generation, Write};
 use super::tables::{KeyRange, Tables};
 use super::{EngineError, KEYSPACES, Keyspace};
@@ -24,7 +25,7 @@ pub struct View {
 impl View {
     /// Returns the value that a key had in memory after the batch `sequence`. The outer `None` means that the value is
     /// that of the tables.
-    pub fn recent(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<Option<Slice>> {
+    pub fn recent(&self, keyspace: Keyspace, key: &[u8], sequence: u64) -> Option<Option<StoredValue>> {
         self.generations
             .iter()
             .find_map(|generation| generation.read().as_of(keyspace, key, sequence).cloned())
@@ -59,7 +60,7 @@ impl Snapshot {
 
     pub fn get(&self, keyspace: Keyspace, key: &[u8]) -> Result<Option<Slice>, EngineError> {
         match self.0.view.recent(keyspace, key, self.0.sequence) {
-            Some(found) => Ok(found),
+            Some(found) => Ok(found.map(StoredValue::into_whole)),
             None => self.0.view.tables[keyspace as usize].get(key),
         }
     }
@@ -75,7 +76,9 @@ impl Snapshot {
             source(read_in_chunks(Arc::clone(generation), keyspace, self.0.sequence, range.clone()).map(Ok))
         });
         let tables = self.0.view.tables[keyspace as usize].range(range.clone());
-        let tables = tables.map(|write| write.map_err(EngineError::from));
+        let tables = tables.map(|write| {
+            write.map(|(key, value)| (key, value.map(StoredValue::Whole))).map_err(EngineError::from)
+        });
         Writes { sources: recent.chain([source(tables)]).collect(), _snapshot: self.clone() }
     }
 
@@ -104,7 +107,7 @@ impl Iterator for Entries {
     type Item = Result<(Slice, Slice), EngineError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?))).transpose())
+        self.0.find_map(|write| write.map(|(key, value)| Some((key, value?.into_whole()))).transpose())
     }
 }
 

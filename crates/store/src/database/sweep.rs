@@ -94,7 +94,7 @@ impl Iterator for Sweep<'_> {
         let entry = loop {
             let removed = match self.writes.next() {
                 Some(Ok((key, None))) => key,
-                Some(Ok((key, Some(value)))) => break Some(Ok((key, value))),
+                Some(Ok((key, Some(value)))) => break Some(Ok((key, value.into_whole()))),
                 Some(Err(error)) => break Some(Err(error)),
                 None => break None,
             };

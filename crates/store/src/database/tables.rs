@@ -40,7 +40,7 @@ pub const DROP_OLD_VERSIONS: SeqNo = SeqNo::MAX >> 1;
 
 pub type KeyRange = (Bound<Vec<u8>>, Bound<Vec<u8>>);
 
-pub type TableWrites = Box<dyn Iterator<Item = lsm_tree::Result<Write>> + Send>;
+pub type TableWrites = Box<dyn Iterator<Item = lsm_tree::Result<Write<Slice>>> + Send>;
 
 type Lookup = dyn Fn(&[u8]) -> lsm_tree::Result<Option<InternalValue>> + Send + Sync;
 

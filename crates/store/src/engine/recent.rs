@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cartwheel_core::Key;
 use cartwheel_core::replica::Record;
 use cartwheel_core::version::{Siblings, Value, Version};
-use cartwheel_wire::bytes_after_siblings;
+use cartwheel_wire::{LargeCache, bytes_after_siblings, has_large_value};
 use quick_cache::Weighter;
 use quick_cache::unsync::Cache;
 
@@ -15,6 +15,8 @@ use crate::sync::lock;
 
 /// This limit is compared with estimated sizes, so it is approximate.
 const BYTES_MAX: u64 = 48 << 20;
+/// Records with large sets and maps have a limit of their own, beside the largest of them.
+const LARGE_BYTES_MAX: u64 = 96 << 20;
 /// The approximate size of a record without its versions: its key, and its entry in the cache.
 const RECORD_BYTES: u64 = 512;
 /// The approximate size of a version without its value.
@@ -28,6 +30,7 @@ pub struct RecentRecords(Mutex<State>);
 
 struct State {
     records: Cache<Key, Record, Weight>,
+    large_records: LargeCache<Key, Record>,
     /// The number of commits that the cache has processed.
     commits: u64,
 }
@@ -41,6 +44,7 @@ impl Weighter<Key, Record> for Weight {
             // The allocator rounds sizes up.
             Value::Data(data) => data.len() as u64 * 5 / 4,
             Value::Tombstone => 0,
+            Value::DataType(value) if value.is_large() => value.memory_bytes(),
             Value::DataType(value) => value.value_bytes() * DATA_TYPE_FACTOR,
         };
         let versions = record.siblings.versions().iter();
@@ -52,14 +56,15 @@ impl Weighter<Key, Record> for Weight {
 impl Default for RecentRecords {
     fn default() -> Self {
         let records = Cache::with_weighter(usize::try_from(BYTES_MAX >> 11).unwrap_or(0), BYTES_MAX, Weight);
-        Self(Mutex::new(State { records, commits: 0 }))
+        Self(Mutex::new(State { records, large_records: LargeCache::new(LARGE_BYTES_MAX), commits: 0 }))
     }
 }
 
 impl RecentRecords {
     /// Returns the record of `key`, as of the last commit, if it is cached.
     pub fn get(&self, key: &Key) -> Option<Record> {
-        lock(&self.0).records.get(key).cloned()
+        let State { records, large_records, .. } = &mut *lock(&self.0);
+        records.get(key).or_else(|| large_records.get(key)).cloned()
     }
 
     /// Returns the number of commits so far, for [`note_read`](Self::note_read).
@@ -71,9 +76,10 @@ impl RecentRecords {
     /// record.
     pub fn note_read(&self, moment: u64, key: &Key, record: &Record) {
         let mut state = lock(&self.0);
-        if state.commits == moment {
-            state.records.insert(key.clone(), record.clone());
-        }
+        let evicted = (state.commits == moment).then(|| state.insert(key, record.clone()));
+        // A large value takes milliseconds to free.
+        drop(state);
+        drop(evicted);
     }
 
     /// Updates the cache after a commit. The store must call this before it reports the commit.
@@ -82,18 +88,38 @@ impl RecentRecords {
     pub fn note_commit<'a>(&self, changes: impl Iterator<Item = &'a RecordChange>) {
         let mut state = lock(&self.0);
         state.commits += 1;
+        let mut evicted = Vec::new();
         for RecordChange { key, now, encoded, .. } in changes.filter(|change| change.before.is_some()) {
             match now.as_ref().zip(encoded.as_ref()).and_then(|(now, encoded)| copy_record(now, encoded)) {
-                Some(record) => state.records.insert(key.clone(), record),
-                None => drop(state.records.remove(key)),
+                Some(record) => evicted.extend(state.insert(key, record)),
+                None => {
+                    state.records.remove(key);
+                    evicted.extend(state.large_records.remove(key).map(|record| (key.clone(), record)));
+                }
             }
         }
+        drop(state);
     }
 
     pub fn clear(&self) {
         let mut state = lock(&self.0);
         state.commits += 1;
         state.records.clear();
+        state.large_records = LargeCache::new(LARGE_BYTES_MAX);
+    }
+}
+
+impl State {
+    /// Returns the large records that had to make room.
+    fn insert(&mut self, key: &Key, record: Record) -> Vec<(Key, Record)> {
+        if !has_large_value(&record.siblings) {
+            self.large_records.remove(key);
+            self.records.insert(key.clone(), record);
+            return Vec::new();
+        }
+        self.records.remove(key);
+        let bytes = Weight.weight(key, &record);
+        self.large_records.insert(key.clone(), record, bytes)
     }
 }
 
@@ -103,6 +129,10 @@ impl RecentRecords {
 /// A single value is not copied. It becomes a slice of `encoded`, which is hardly larger, and which the database keeps in
 /// memory too.
 fn copy_record(record: &Record, encoded: &Bytes) -> Option<Record> {
+    // A large value owns its bytes, and the next change needs it decoded.
+    if has_large_value(&record.siblings) {
+        return Some(record.clone());
+    }
     if record.siblings.value_bytes() > COPIED_BYTES_MAX {
         return None;
     }

@@ -172,7 +172,7 @@ fn an_interrupted_upgrade_is_completed_by_the_next_start() {
             "after {done} steps"
         );
         let text = fs::read_to_string(Identity::path(&dir)).expect("text");
-        assert!(text.contains("\nformat = 2\n"), "the identity file names format 2: {text}");
+        assert!(text.contains("\nformat = 3\n"), "the identity file names format 3: {text}");
     }
 }
 

@@ -137,7 +137,7 @@ fn the_identity_file_is_readable_text() {
     let text = fs::read_to_string(dir.path().join("identity")).expect("text");
     let identity = identity();
     for line in [
-        "format = 2".to_string(),
+        "format = 3".to_string(),
         format!("cluster = {}", identity.cluster),
         format!("node = {}", identity.node),
         format!("store = {store:016x}"),

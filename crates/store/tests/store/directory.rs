@@ -117,11 +117,11 @@ fn a_file_is_not_a_directory() {
 fn a_later_format_is_refused() {
     let dir = create_store();
     let path = dir.path().join("identity");
-    let text = fs::read_to_string(&path).expect("text").replace("format = 2", "format = 3");
+    let text = fs::read_to_string(&path).expect("text").replace("format = 3", "format = 4");
     // A later format may have another checksum.
     fs::write(&path, text.replace("crc32c = ", "sha1 = ")).expect("written");
     let error = open_error(dir.path(), &identity());
-    assert!(matches!(error, OpenError::NewerFormat { found: 3, known: 2, .. }), "{error}");
+    assert!(matches!(error, OpenError::NewerFormat { found: 4, known: 3, .. }), "{error}");
 }
 
 /// With a lower boot number, the store would issue the same dots again.

@@ -11,6 +11,7 @@ mod hints;
 mod index;
 mod kept;
 mod kill;
+mod large_values;
 mod pages;
 mod reading;
 mod stepped;

@@ -1,14 +1,16 @@
 //! Provides a small driver, which submits requests and waits for their completions.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
 use cartwheel_core::Key;
+use cartwheel_core::datatype::{MergedValue, Mutation, Op, SetOp, State};
 use cartwheel_core::id::{NodeId, RequestId, StoreId};
-use cartwheel_core::replica::{Change, Update, UpdateError, Write};
+use cartwheel_core::replica::{Change, Update, UpdateError, Write, WriteContent};
 use cartwheel_core::storage::{Page, StorageCompletion, StorageError, StorageOp, StorageRequest, Ticket};
 use cartwheel_core::time::WallTime;
 use cartwheel_core::version::{Actor, Context, Expiry, Policy, Siblings, Value};
@@ -63,6 +65,23 @@ pub fn delete(request: u64, seen: &Siblings, hint_home: Option<NodeId>) -> Updat
         (write.context, write.value) = (seen.context(), Value::Tombstone.into());
     }
     update
+}
+
+/// Returns a change that adds `elements` to a set.
+pub fn add(request: u64, elements: impl IntoIterator<Item = String>) -> Update {
+    let op = Op::Set(SetOp { adds: elements.into_iter().map(Into::into).collect(), removes: Vec::new() });
+    let mut update = put(request, "");
+    if let Update::Coordinate { write, .. } = &mut update {
+        Arc::make_mut(write).value = WriteContent::Changed(Arc::new(Mutation { op, context: None }));
+    }
+    update
+}
+
+pub fn elements(siblings: &Siblings) -> BTreeSet<String> {
+    match MergedValue::of_any(siblings).as_ref().map(|value| value.state()) {
+        Some(State::Set(set)) => set.elements().map(|it| String::from_utf8_lossy(it).into_owned()).collect(),
+        _ => BTreeSet::new(),
+    }
 }
 
 /// The result is sorted.

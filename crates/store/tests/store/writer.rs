@@ -1,5 +1,5 @@
 //! Provides a program that writes until it is killed or its store fails, and a check of everything that it has
-//! reported. All updates that were reported as synced must exist. The index of tombstones must contain exactly the
+//! reported. All updates that were reported as synced must exist, also the additions to large sets. The index of tombstones must contain exactly the
 //! tombstones. The cluster state must be one that was saved, and not older than the last one reported.
 //!
 //! The program is this test binary. An environment variable tells it to write instead of running the tests.
@@ -11,13 +11,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cartwheel_core::Key;
+use cartwheel_core::datatype::SMALL_BYTES_MAX;
 use cartwheel_core::membership::Cluster;
 use cartwheel_core::storage::{StorageCompletion, StorageOp};
 use cartwheel_core::version::Siblings;
 use cartwheel_store::{OpenedStore, Store};
 
 use crate::kept::{cluster, save};
-use crate::support::{TestStore, delete, identity, key, put, values};
+use crate::support::{TestStore, add, delete, elements, identity, key, put, values};
 
 const DIRECTORY: &str = "CARTWHEEL_STORE_WRITER";
 const LAST: &str = "CARTWHEEL_STORE_WRITER_LAST";
@@ -31,6 +32,8 @@ const REFUSED: &str = "refused ";
 /// The prefix of the count of a cluster state that was saved.
 const KEPT: &str = "kept ";
 const IN_FLIGHT: u64 = 40;
+/// The additions among this many tickets go to one set.
+const TICKETS_PER_SET: u64 = 200;
 /// The limit for the memory of new writes. It is small, so that there are flushes and merges.
 const MEMORY_MAX: u64 = 64 << 10;
 
@@ -103,6 +106,11 @@ impl Promises {
             let is_promised = |ticket: &u64| !is_state(*ticket) && !self.refused.contains(&(*boot, *ticket));
             for ticket in (1..=*through).filter(is_promised) {
                 let name = name(*boot, ticket);
+                if is_addition(ticket) {
+                    let set = store.read(&set_key(*boot, ticket)).expect("readable");
+                    assert!(elements(&set).contains(&name), "the element {name} of {through} is gone");
+                    continue;
+                }
                 let siblings = store.read(&key(&name)).expect("readable");
                 let expected = if is_delete(ticket) { vec![] } else { vec![name.clone()] };
                 assert!(!siblings.is_empty() && values(&siblings) == expected, "{name} of {through} is gone");
@@ -122,6 +130,14 @@ impl Promises {
 
 fn is_delete(ticket: u64) -> bool {
     ticket.is_multiple_of(3)
+}
+
+fn is_addition(ticket: u64) -> bool {
+    ticket % 6 == 1
+}
+
+fn set_key(boot: u64, ticket: u64) -> Key {
+    key(&format!("set-{boot}-{}", ticket / TICKETS_PER_SET))
 }
 
 /// Returns true for the tickets of cluster states.
@@ -165,6 +181,14 @@ fn write(dir: &Path, last: u64) -> ! {
                 continue;
             }
             let name = name(boot, submitted);
+            if is_addition(submitted) {
+                // The first additions make the set large, so that the journal gets only amendments of the later ones.
+                let padding =
+                    (submitted % TICKETS_PER_SET < 12).then(|| "x".repeat(SMALL_BYTES_MAX as usize));
+                let update = add(submitted, padding.into_iter().chain([name]));
+                store.submit(StorageOp::Apply { key: set_key(boot, submitted), update });
+                continue;
+            }
             let write = put(submitted, &name);
             let update =
                 if is_delete(submitted) { delete(submitted, &Siblings::default(), None) } else { write };
