@@ -16,11 +16,13 @@ if [ "$seeds" = short ]; then
   seeds=0..1000 threads=2
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds 0..50
   "$cartwheel" fuzz --data-types --seeds 0..150
+  "$cartwheel" fuzz --large-data-types --seeds 0..100
 else
   threads=1
   "$cartwheel" fuzz --scenario sim-scenarios/shopping-cart.toml --seeds "$seeds"
   "$cartwheel" fuzz --seeds "$seeds"
   "$cartwheel" fuzz --data-types --seeds "$seeds"
+  "$cartwheel" fuzz --large-data-types --seeds "$seeds"
   for file in sim-scenarios/{.,claims,faults,judges,membership,museum,real,regressions,studies,workloads}/*.toml; do
     if [[ $file == */lost-disk-says-nothing-too-early.toml ]]; then
       # No client gets to write here, so only oracles have a case, and `fuzz` fails a campaign that has checked no guarantee.

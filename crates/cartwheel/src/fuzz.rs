@@ -20,7 +20,7 @@ use self::findings::{Failure, Findings, StopReason};
 use crate::files;
 use crate::output::{CommandResult, print_line, print_progress, progress_bar, shell_path};
 use crate::shrink::{self, shrink_within};
-use crate::sim::{flaws, refuse_leader, swarm_scenario};
+use crate::sim::{SwarmArgs, flaws, refuse_leader};
 use crate::watch::{self, OrderedLines, Watch};
 use crate::why::{self, WhyArgs};
 use crate::{rerun, scenario};
@@ -33,11 +33,10 @@ use crate::{rerun, scenario};
 pub struct Args {
     /// Run this scenario (a file, or a built-in name) with each seed. By default, each seed determines its own cluster, network, workload
     /// and faults (the general swarm).
-    #[arg(long)]
+    #[arg(long, conflicts_with = "swarm")]
     scenario: Option<PathBuf>,
-    /// Let the clients of the general swarm use data types: a counter, a set and a map in turn.
-    #[arg(long, conflicts_with_all = ["scenario", "corpus"])]
-    data_types: bool,
+    #[command(flatten)]
+    swarm: SwarmArgs,
     /// The seeds, as FROM..TO (without TO), or as a number of seeds from 0 on.
     #[arg(long, default_value = "0..100", value_parser = seeds)]
     seeds: Range<u64>,
@@ -58,7 +57,7 @@ pub struct Args {
     flaw: Option<PlantedBug>,
     /// Learn from earlier runs: save each run that reached something new as a scenario file in this directory, and mutate the faults of
     /// saved runs for half of the seeds. The run of a seed then depends on the runs before it.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", conflicts_with = "swarm")]
     corpus: Option<PathBuf>,
     /// The directory for failures. The first seed that fails is shrunk to a small scenario file there.
     #[arg(long, default_value = "fuzz-failures")]
@@ -255,7 +254,7 @@ fn shrink_and_explain(
 }
 
 fn scenario_of_seed(args: &Args, scenario: Option<&ScenarioFile>, seed: u64) -> ScenarioFile {
-    let swarm = || swarm_scenario(seed, args.data_types);
+    let swarm = || args.swarm.scenario(seed);
     scenario.cloned().unwrap_or_else(swarm).with_bug(args.flaw)
 }
 
@@ -359,8 +358,7 @@ impl ProgressTotals {
 fn print_summary(args: &Args, findings: &Findings<'_>) {
     let name = match &args.scenario {
         Some(path) => path.display().to_string(),
-        None if args.data_types => "the swarm of data types".into(),
-        None => "the swarm".into(),
+        None => args.swarm.name_and_command().0.into(),
     };
     let campaign = findings.campaign;
     for Failure { report, cause, replay, .. } in &findings.failures {
@@ -435,10 +433,9 @@ fn print_pairs(missing: &[[&str; 2]]) {
 fn replay_command(args: &Args, is_mutant: bool, seed: u64) -> String {
     let flaw = args.flaw.map(|flaw| format!(" --flaw {flaw}")).unwrap_or_default();
     let mutant = is_mutant.then(|| mutant_path(args, seed));
-    let run = match (mutant.as_ref().or(args.scenario.as_ref()), args.data_types) {
-        (Some(path), _) => format!("run {}", shell_path(path)),
-        (None, true) => "swarm --data-types".to_owned(),
-        (None, false) => "swarm".to_owned(),
+    let run = match mutant.as_ref().or(args.scenario.as_ref()) {
+        Some(path) => format!("run {}", shell_path(path)),
+        None => args.swarm.name_and_command().1.to_owned(),
     };
     format!("cartwheel sim {run} --seed {seed}{flaw}")
 }

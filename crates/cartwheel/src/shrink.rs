@@ -22,11 +22,10 @@ use crate::{files, rerun, scenario, watch};
 pub struct Args {
     /// The scenario that fails: a file, or a built-in name. The default is the random scenario of the seed (the general
     /// swarm).
-    #[arg(long)]
+    #[arg(long, conflicts_with = "swarm")]
     scenario: Option<PathBuf>,
-    /// The failing seed is one of `cartwheel fuzz --data-types`.
-    #[arg(long, conflicts_with = "scenario")]
-    data_types: bool,
+    #[command(flatten)]
+    swarm: sim::SwarmArgs,
     /// The seed that fails. The default is the seed in the file, or 1.
     #[arg(long)]
     seed: Option<u64>,
@@ -46,7 +45,7 @@ pub struct Args {
 pub fn run(args: &Args) -> CommandResult {
     let scenario = args.scenario.as_deref().map(scenario::load).transpose()?;
     let seed = args.seed.or_else(|| scenario.as_ref().and_then(|scenario| scenario.seed)).unwrap_or(1);
-    let swarm = || sim::swarm_scenario(seed, args.data_types);
+    let swarm = || args.swarm.scenario(seed);
     let scenario = scenario.unwrap_or_else(swarm).with_bug(args.flaw);
     sim::refuse_leader(&scenario, "`cartwheel shrink`")?;
     let Some(result) = shrink_within(&scenario, seed, args.budget) else {

@@ -48,9 +48,8 @@ pub enum Command {
         /// The seed, which also determines the scenario.
         #[arg(long)]
         seed: u64,
-        /// Let the clients use data types, as with `cartwheel fuzz --data-types`.
-        #[arg(long)]
-        data_types: bool,
+        #[command(flatten)]
+        swarm: SwarmArgs,
         /// Print the scenario of this seed as a file, instead of its result.
         #[arg(long)]
         show: bool,
@@ -102,15 +101,15 @@ pub fn run(command: Command) -> CommandResult {
             scenario::list()?.into_iter().for_each(|row| table.push(row.into()));
             print_success(&table)
         }
-        Command::Swarm { seed, data_types, show: true, output } => {
-            let mut scenario = swarm_scenario(seed, data_types).with_bug(output.flaw);
+        Command::Swarm { seed, swarm, show: true, output } => {
+            let mut scenario = swarm.scenario(seed).with_bug(output.flaw);
             scenario.seed = Some(seed);
             // The file must appear also if its run hangs or panics.
             print_line(&scenario.to_file_with_defaults().trim_end());
             print_success(&format!("\n# {}", Origin::comment(&scenario.run(seed))))
         }
-        Command::Swarm { seed, data_types, show: false, output } => {
-            run_scenario(swarm_scenario(seed, data_types), seed, &output)
+        Command::Swarm { seed, swarm, show: false, output } => {
+            run_scenario(swarm.scenario(seed), seed, &output)
         }
     }
 }
@@ -125,8 +124,36 @@ pub fn refuse_leader(scenario: &ScenarioFile, what: &str) -> Result<(), String> 
     }
 }
 
-pub fn swarm_scenario(seed: u64, data_types: bool) -> ScenarioFile {
-    if data_types { swarm::data_types_file(seed) } else { swarm::file(seed) }
+#[derive(clap::Args)]
+#[group(id = "swarm", multiple = false)]
+pub struct SwarmArgs {
+    /// Let the clients of the swarm use data types: a counter, a set and a map in turn.
+    #[arg(long)]
+    data_types: bool,
+    /// Let the clients of the swarm use sets and maps that are so large that peers and journals get their differences.
+    #[arg(long)]
+    large_data_types: bool,
+}
+
+impl SwarmArgs {
+    pub fn scenario(&self, seed: u64) -> ScenarioFile {
+        match self {
+            Self { data_types: true, .. } => swarm::data_types_file(seed),
+            Self { large_data_types: true, .. } => swarm::large_data_types_file(seed),
+            _ => swarm::file(seed),
+        }
+    }
+
+    /// Returns the name of the swarm, and the arguments of `cartwheel sim` that choose it.
+    pub fn name_and_command(&self) -> (&'static str, &'static str) {
+        match self {
+            Self { data_types: true, .. } => ("the swarm of data types", "swarm --data-types"),
+            Self { large_data_types: true, .. } => {
+                ("the swarm of large data types", "swarm --large-data-types")
+            }
+            _ => ("the swarm", "swarm"),
+        }
+    }
 }
 
 #[derive(serde::Serialize)]

@@ -1,7 +1,7 @@
 //! Damages any files of all three nodes, after writes that one of them has missed. `CARTWHEEL_DAMAGE_TRIALS=0..100` chooses the
 //! seeds.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -11,11 +11,15 @@ use rand_core::{Rng, SeedableRng};
 
 use crate::cluster::{Cluster, Node, cartwheel, wait_until, wait_until_all_are_connected};
 use crate::damaged_disk::wait_until_whole;
+use crate::data_types::{create_types, json, update};
 use crate::http::{delete, get, put};
 
 const DELETED: Range<usize> = 0..30;
 const ON_ALL: Range<usize> = 30..60;
 const ON_TWO: Range<usize> = 60..120;
+/// Each write of a key also adds its number to this set, which is so large that journals get only its changes.
+const SET: &str = "/types/sets/buckets/b/datatypes/large";
+const FIRST_ELEMENTS: Range<usize> = 1_000..3_000;
 /// A checksum covers a block or a batch. Damage that is further away from a value is in another one.
 const BLOCK_BYTES: usize = 16 << 10;
 
@@ -58,8 +62,16 @@ impl Trial {
             let response =
                 put(self.cluster.http(key % nodes), &format!("{}?w={nodes}", path(key)), None, &value(key));
             assert_eq!(response.expect("answered").status, 204);
+            self.add(key..key + 1, nodes);
         }
         self.flush_some(nodes);
+    }
+
+    fn add(&self, numbers: Range<usize>, nodes: usize) {
+        let node = numbers.start % nodes;
+        let body = serde_json::json!({ "add_all": Vec::from_iter(numbers.map(|number| number.to_string())) });
+        let response = update(&self.cluster, node, &format!("{SET}?w={nodes}"), None, &body.to_string());
+        assert_eq!(response.expect("answered").status, 204);
     }
 
     fn flush_some(&mut self, nodes: usize) {
@@ -136,6 +148,8 @@ fn prepare(seed: u64) -> Trial {
             .status
             .success()
     );
+    create_types(&trial.cluster, &["set"]);
+    trial.add(FIRST_ELEMENTS, 3);
     trial.write(DELETED.start..ON_ALL.end, 3);
     for key in DELETED {
         assert_eq!(
@@ -162,8 +176,24 @@ fn prepare(seed: u64) -> Trial {
     trial
 }
 
-/// Returns the numbers of writes that had a readable copy, of deleted keys that returned, and of damaged files.
-fn run_trial(seed: u64) -> [usize; 3] {
+/// Returns the number of elements in the set. A change is readable only together with those before it. So the set must have all that
+/// a node with undamaged records has, and of the other changes only those before some point.
+fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) -> Result<usize, String> {
+    let set = json(&get(cluster.http(0), &format!("{SET}?r=3")).expect("answered"));
+    let number = |element: &serde_json::Value| element.as_str()?.parse().ok();
+    let found: BTreeSet<usize> = set["value"].as_array().into_iter().flatten().filter_map(number).collect();
+    let is_whole = damaged.each_ref().map(|files| !files.keys().any(|file| holds_records(file)));
+    let count_min = match is_whole {
+        [true, ..] | [_, true, _] => FIRST_ELEMENTS.len() + ON_TWO.end,
+        [.., true] => FIRST_ELEMENTS.len() + ON_ALL.end,
+        _ => 0,
+    };
+    let expected = FIRST_ELEMENTS.chain(0..ON_TWO.end).take(found.len().max(count_min)).collect();
+    if found == expected { Ok(found.len()) } else { Err(format!("{:?}", Vec::from_iter(&found ^ &expected))) }
+}
+
+/// Returns the numbers of writes that had a readable copy, of deleted keys that returned, of damaged files, and of elements.
+fn run_trial(seed: u64) -> [usize; 4] {
     let mut trial = prepare(seed);
     let damaged = [0, 1, 2].map(|node| trial.damage(node));
     let mut readable: Vec<usize> =
@@ -194,7 +224,10 @@ fn run_trial(seed: u64) -> [usize; 3] {
             "seed {seed}: {story:#?}"
         );
     }
-    [readable.len(), returned, story.len()]
+    let elements = check_set(&cluster, &damaged);
+    let elements =
+        elements.unwrap_or_else(|wrong| panic!("seed {seed} has wrong elements {wrong}: {story:#?}"));
+    [readable.len(), returned, story.len(), elements]
 }
 
 #[test]
@@ -203,9 +236,9 @@ fn each_write_with_a_readable_copy_survives_and_no_deleted_key_returns() {
     let seeds = std::env::var("CARTWHEEL_DAMAGE_TRIALS").unwrap_or_else(|_| "0..2".into());
     let (first, end) = seeds.split_once("..").expect("a range such as 0..100");
     for seed in first.parse().expect("a number")..end.parse().expect("a number") {
-        let [readable, returned, damaged] = run_trial(seed);
+        let [readable, returned, damaged, elements] = run_trial(seed);
         println!(
-            "seed {seed}: {damaged} faults, {readable} readable writes are read, {returned} deleted keys returned"
+            "seed {seed}: {damaged} faults, {readable} readable writes are read, {returned} deleted keys returned, the set has {elements} elements"
         );
     }
 }

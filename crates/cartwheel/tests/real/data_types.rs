@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, wait_until_ok};
+use crate::cluster::{Cluster, Node, wait_until_ok};
 use crate::http::{Response, get, send};
 
 const JSON: (&str, &str) = ("Content-Type", "application/json");
@@ -12,7 +12,14 @@ const JSON: (&str, &str) = ("Content-Type", "application/json");
 /// Starts three nodes, and creates a bucket type for each data type.
 fn cluster() -> Cluster {
     let cluster = Cluster::of_three();
-    for (name, datatype) in [("counters", "counter"), ("sets", "set"), ("maps", "map"), ("hlls", "hll")] {
+    create_types(&cluster, &["counter", "set", "map", "hll"]);
+    cluster
+}
+
+/// The name of each bucket type is the plural of its data type.
+pub fn create_types(cluster: &Cluster, datatypes: &[&str]) {
+    for datatype in datatypes {
+        let name = format!("{datatype}s");
         let create = format!("{{\"name\":\"{name}\",\"props\":{{\"datatype\":\"{datatype}\"}}}}");
         let activate = format!("{{\"name\":\"{name}\"}}");
         for (what, body) in [("create", create), ("activate", activate)] {
@@ -31,10 +38,9 @@ fn cluster() -> Cluster {
             });
         }
     }
-    cluster
 }
 
-fn update(
+pub fn update(
     cluster: &Cluster,
     node: usize,
     path: &str,
@@ -46,7 +52,7 @@ fn update(
     send(cluster.http(node), "POST", path, &headers, body)
 }
 
-fn json(response: &Response) -> Value {
+pub fn json(response: &Response) -> Value {
     serde_json::from_str(&response.body).unwrap_or_else(|error| panic!("{error}: {response:?}"))
 }
 
@@ -131,6 +137,55 @@ fn a_concurrently_added_element_survives_a_remove() {
     assert_eq!(crate::http::delete(cluster.http(2), &keys, None).expect("answered").status, 204);
     let gone = get(cluster.http(1), &format!("{location}?r=3")).expect("answered");
     assert_eq!((gone.status, &gone.body[..]), (404, "{\"type\":\"set\",\"error\":\"notfound\"}"));
+}
+
+/// Each node coordinates changes while the others do, so the bases of their connections and journals differ.
+#[test]
+fn large_sets_and_maps_keep_concurrent_changes_through_kills() {
+    const FIRST: usize = 2_000;
+    const ROUNDS: usize = 4;
+    const CHANGES: usize = 10;
+    let mut cluster = cluster();
+    let [set, map] = ["sets", "maps"].map(|name| format!("/types/{name}/buckets/b/datatypes/large"));
+    let change = |cluster: &Cluster, node, change: Value| {
+        for (path, body) in [(&set, change.clone()), (&map, json!({ "update": { "inner_set": change } }))] {
+            wait_until_ok("the node takes the change", || {
+                match update(cluster, node, path, None, &body.to_string()) {
+                    Ok(response) if response.status == 204 => Ok(()),
+                    failed => Err(format!("{failed:?}")),
+                }
+            });
+        }
+    };
+    let mut expected: BTreeSet<String> = (0..FIRST).map(|number| format!("first {number}")).collect();
+    change(&cluster, 0, json!({ "add_all": expected }));
+    for round in 0..ROUNDS {
+        let element = |node, number| format!("later {round} {node} {number}");
+        std::thread::scope(|scope| {
+            for node in 0..3 {
+                let (cluster, change) = (&cluster, &change);
+                scope.spawn(move || {
+                    (0..CHANGES)
+                        .for_each(|number| change(cluster, node, json!({ "add": element(node, number) })));
+                });
+            }
+        });
+        expected.extend((0..3).flat_map(|node| (0..CHANGES).map(move |number| element(node, number))));
+        let gone = expected.pop_first().expect("an element");
+        change(&cluster, round % 3, json!({ "remove": gone }));
+        cluster.nodes.iter_mut().take(round).for_each(Node::kill);
+        cluster.nodes.iter_mut().take(round).for_each(Node::spawn);
+        cluster.nodes.iter_mut().take(round).for_each(Node::wait_until_ready);
+    }
+    for node in 0..3 {
+        wait_until_ok("each node returns all elements", || {
+            let [set, map] = [&set, &map].map(|path| get(cluster.http(node), &format!("{path}?r=3")));
+            let [set, map] =
+                [set, map].map(|it| serde_json::from_str(&it.expect("answered").body).unwrap_or(Value::Null));
+            let is_whole = set["value"] == json!(expected) && map["value"]["inner_set"] == json!(expected);
+            if is_whole { Ok(()) } else { Err(format!("{:?}", set["value"].as_array().map(Vec::len))) }
+        });
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::checks::check_range;
-use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, ScenarioFile, Span};
+use super::{ArrivalSpec, FurtherWorkloadKeys, KindSpec, RequestFile, ScenarioFile, Span, TypeSpec};
 
 /// A real node accepts no larger key with all its siblings.
 pub(crate) const VALUE_BYTES_MAX: u32 = 16 << 20;
@@ -103,8 +103,14 @@ impl ScenarioFile {
             self.further.workload;
         let wrong = |key: &str, message: String| Err((format!("workload.{key}"), message));
         let kind = &self.workload.kind;
-        if value_bytes.is_some() && matches!(kind, KindSpec::DataTypes { .. }) {
-            return wrong("value_bytes", "with data types; allowed: only with plain values".into());
+        if value_bytes.is_some() && matches!(kind, KindSpec::DataTypes { of: TypeSpec::Counter, .. }) {
+            return wrong(
+                "value_bytes",
+                "with counters; allowed: only with plain values, sets and maps".into(),
+            );
+        }
+        if value_bytes_sigma.is_some() && matches!(kind, KindSpec::DataTypes { .. }) {
+            return wrong("value_bytes_sigma", "with data types; allowed: only with plain values".into());
         }
         check_range("workload.value_bytes", value_bytes.unwrap_or(0), 0..=VALUE_BYTES_MAX, None)?;
         match (value_bytes_sigma, value_bytes) {

@@ -2,6 +2,7 @@
 
 pub(super) mod clock;
 pub(super) mod clock_readings;
+mod connections;
 mod device;
 pub(super) mod disk;
 pub(super) mod disk_errors;

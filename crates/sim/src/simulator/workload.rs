@@ -14,7 +14,7 @@ mod forgetting;
 mod gaps;
 mod keyspace;
 mod kind;
-mod log;
+pub(super) mod log;
 mod overwrites;
 mod plan;
 mod playback;

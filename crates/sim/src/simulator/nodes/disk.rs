@@ -4,6 +4,7 @@
 //! durable that had taken effect when it began. Later updates wait for the next sync, as in the committer of a real
 //! node. After a crash, the disk contains what the production journal finds in its [`Log`].
 
+mod amendments;
 #[cfg(test)]
 mod contract;
 mod damage;
@@ -25,6 +26,7 @@ use cartwheel_core::{Boot, Key};
 use cartwheel_journal::FileError;
 use cartwheel_journal::simulated_disk::Directory;
 
+use self::amendments::{amends, drop_amendments_without_base};
 use self::damage::{Gaps, Removals, is_removal};
 use self::log::{Log, LoggedUpdate};
 pub use self::requests::Limits;
@@ -234,7 +236,17 @@ impl Disk {
         if is_removal(before.as_ref(), after.as_ref()) {
             self.removals.last.insert(key.clone(), self.log.next_number());
         }
-        self.log.add(LoggedUpdate { number: 0, ticket, key: key.clone(), before, after, was_damaged });
+        let is_amendment =
+            before.as_ref().zip(after.as_ref()).is_some_and(|(before, after)| amends(before, after));
+        self.log.add(LoggedUpdate {
+            number: 0,
+            ticket,
+            key: key.clone(),
+            before,
+            after,
+            was_damaged,
+            is_amendment,
+        });
     }
 
     /// Writes the new updates to the journal, and returns whether they need a sync.
@@ -289,9 +301,10 @@ impl Disk {
     /// Opens the journal in `directory`, as the next start will do, and undoes the updates that it does not contain.
     fn reopen(&mut self, directory: Directory, synced_max: u64) -> Loss {
         let synced = self.log.synced();
-        let (recent, contents) = self.log.open(directory, synced_max);
+        let (recent, mut contents) = self.log.open(directory, synced_max);
+        let has_lost_base = drop_amendments_without_base(&recent, &mut contents.updates);
         let secured = self.removals.secured;
-        if contents.damage.is_loss() || (self.log.written() < secured && !self.has_lied) {
+        if contents.damage.is_loss() || has_lost_base || (self.log.written() < secured && !self.has_lied) {
             self.note_gap(0..=u64::MAX, false);
         }
         self.removals.secured = secured.min(self.log.written());

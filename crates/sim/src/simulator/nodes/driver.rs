@@ -6,6 +6,7 @@ use cartwheel_core::id::{NodeId, StoreId};
 use cartwheel_core::message::{LivenessMessage, Message, ReplicaMessage};
 use cartwheel_core::storage::{StorageCompletion, StorageOp, StorageRequest};
 use cartwheel_core::{ClientError, Event as CoreEvent, Input, Node, NodeInput, Outbox, Output};
+use cartwheel_wire::AmendmentWriter;
 
 use crate::node_index::NodeIndex;
 use crate::scenario::{Counter, Trigger};
@@ -90,7 +91,11 @@ impl Simulator<'_> {
     }
 
     #[inline(always)]
-    pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, message: Message) {
+    pub fn deliver(&mut self, (from, to): (NodeIndex, NodeIndex), traffic: Traffic, mut message: Message) {
+        if AmendmentWriter::amends(&message) {
+            let starts = [from, to].map(|node| self.nodes[node].starts);
+            self.nodes[to].connections.carry(from, starts, &mut message);
+        }
         self.faults.copy_processes.note_original_heard(self.agenda.now(), &self.nodes, from, to);
         let bytes_before = self.meter.bytes_received();
         self.handle(to, Input::Peer { from: from.id(), message });

@@ -12,6 +12,7 @@ use cartwheel_core::{Config, Node, NodeConfig, RepairMechanisms, Status};
 
 use super::clock::Clock;
 use super::clock_readings::PeerClocks;
+use super::connections::Connections;
 use super::device::Device;
 use super::disk::{Disk, Limits};
 use super::disk_errors::DiskErrors;
@@ -33,6 +34,7 @@ pub(crate) struct Process {
     pub disk: Disk,
     pub clock: Clock,
     pub peer_clocks: PeerClocks,
+    pub(super) connections: Connections,
     pub(super) store_ids: Stream,
     pub started_ns: u64,
     pub paused_until_ns: u64,
@@ -83,6 +85,7 @@ impl Process {
                 tick_us: (scenario.clock.tick.ns() / 1_000).max(1) as i64,
             },
             peer_clocks: PeerClocks::default(),
+            connections: Connections::default(),
             store_ids,
             started_ns: 0,
             paused_until_ns: 0,

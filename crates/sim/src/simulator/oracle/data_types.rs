@@ -31,6 +31,7 @@ use crate::scenario::Scenario;
 use crate::simulator::workload::changes::{
     Change, Effect, Path, counter_value, effect, elements, register_value,
 };
+use crate::simulator::workload::log::text;
 
 /// With up to this many increments of unknown outcome, the oracle tries all sums. With more, it checks the bounds.
 const UNKNOWN_MAX: usize = 14;
@@ -239,8 +240,8 @@ impl DataTypeOracle {
 fn describe(effect: &Effect) -> String {
     match effect {
         Effect::Count(_, amount) => format!("adds {amount} to the counter"),
-        Effect::Add(_, element) => format!("adds {} to the set", element.escape_ascii()),
-        Effect::Remove(_, Some(element)) => format!("removes {} from the set", element.escape_ascii()),
+        Effect::Add(_, element) => format!("adds {} to the set", text(element)),
+        Effect::Remove(_, Some(element)) => format!("removes {} from the set", text(element)),
         Effect::Remove(_, None) => "removes the inner map".into(),
         Effect::Assign(..) => "assigns the register".into(),
     }

@@ -9,6 +9,7 @@ mod cluster;
 mod damage;
 mod expiry;
 mod faults;
+mod large_values;
 mod listings;
 mod load;
 mod machines;
@@ -38,6 +39,15 @@ pub fn file(seed: u64) -> ScenarioFile {
 pub fn data_types_file(seed: u64) -> ScenarioFile {
     let mut scenario = draw(seed, Some(DATA_TYPES[(seed % 3) as usize]));
     scenario.name = "data-types-swarm".into();
+    scenario
+}
+
+/// Returns the scenario of `seed` with sets or maps whose elements are so long that the values are
+/// [large](cartwheel_core::datatype::DataType::is_large).
+pub fn large_data_types_file(seed: u64) -> ScenarioFile {
+    let mut scenario = draw(seed, Some(DATA_TYPES[1 + (seed % 2) as usize]));
+    large_values::draw(&mut Streams::new(seed).of_swarm_subject(14), &mut scenario);
+    scenario.name = "large-data-types-swarm".into();
     scenario
 }
 

@@ -87,6 +87,16 @@ pub(super) fn blind_change(of: TypeSpec, request: RequestId) -> Op {
     }
 }
 
+/// Zeros pad each shorter element and assigned value to `size` bytes.
+pub(super) fn padded(op: Op, size: Option<u32>) -> Op {
+    let Some(size) = size else { return op };
+    op.with_values(&|value| {
+        let mut value = value.to_vec();
+        value.resize(value.len().max(size as usize), 0);
+        value.into()
+    })
+}
+
 /// Returns an increment of the same counter as `op`.
 pub(super) fn with_amount(op: &Op, amount: i64) -> Op {
     if let Op::Counter(_) = op { Op::Counter(amount) } else { update(COUNTER, FieldOp::Counter(amount)) }

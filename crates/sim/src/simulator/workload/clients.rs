@@ -303,7 +303,7 @@ impl Clients {
                 match self.spec.kind {
                     KindSpec::DataTypes { of, .. } => {
                         let request = self.next_request(client);
-                        let op = changes::blind_change(of, request);
+                        let op = changes::padded(changes::blind_change(of, request), self.keys.value_bytes);
                         self.log.begin_change(client, key, request, &op, None);
                         Action::Changing { op, context: None }
                     }
@@ -603,6 +603,7 @@ impl Clients {
                 let Some((op, context)) = changes::removal(of, request, read) else {
                     return self.end_visit(client, now_ns, Ok(()));
                 };
+                let op = changes::padded(op, self.keys.value_bytes);
                 self.log.begin_change(client, key, request, &op, Some((&read.siblings, read_ns)));
                 Action::Changing { op, context: Some(context) }
             }

@@ -285,6 +285,12 @@ fn tag(dot: Dot) -> u64 {
     xxhash_rust::xxh3::xxh3_64(words.map(u64::to_le_bytes).as_flattened())
 }
 
-pub(super) fn text(element: &Bytes) -> String {
-    element.escape_ascii().to_string()
+/// Different elements have different texts. Of a long padding, the text has only the length.
+pub(crate) fn text(element: &Bytes) -> String {
+    const PADDING_MIN: usize = 64;
+    let content = element.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+    match element.len() - content {
+        zeros @ PADDING_MIN.. => format!("{}\\x00×{zeros}", element[..content].escape_ascii()),
+        _ => element.escape_ascii().to_string(),
+    }
 }

@@ -74,5 +74,7 @@ fn join_in_braces(words: impl Iterator<Item = String>) -> String {
 }
 
 pub(super) fn text(bytes: &[u8]) -> String {
-    text_of(bytes).unwrap_or_else(|| format!("{} bytes", bytes.len()))
+    // Workloads pad their elements with zeros.
+    let unpadded = bytes.iter().rposition(|byte| *byte != 0).map_or(bytes, |last| &bytes[..=last]);
+    text_of(unpadded).unwrap_or_else(|| format!("{} bytes", bytes.len()))
 }

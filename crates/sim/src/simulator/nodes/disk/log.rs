@@ -27,6 +27,8 @@ pub struct LoggedUpdate {
     pub before: Option<Record>,
     pub after: Option<Record>,
     pub was_damaged: bool,
+    /// A real journal can have this update as an amendment, which is lost with the update of the key before it.
+    pub is_amendment: bool,
 }
 
 /// The journal, and the updates that are not in tables yet.

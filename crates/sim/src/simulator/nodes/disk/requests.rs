@@ -47,7 +47,7 @@ impl Limits {
 
     fn allow(&self, record: &Record) -> bool {
         /// Up to this size of values, a record is far from the limits of the real store, and needs no encoding.
-        const SMALL_BYTES: u64 = 4_096;
+        const SMALL_BYTES: u64 = 1 << 20;
         let entries = |version: &Version| match &version.value {
             Value::DataType(value) => version.past.entries().len().max(value.clock().entries().len()),
             _ => version.past.entries().len(),
