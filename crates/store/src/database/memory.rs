@@ -284,7 +284,7 @@ mod tests {
         assert!(
             found.iter().map(|(key, _)| key).eq(generation.read().entries(Keyspace::Index).map(|it| it.0))
         );
-        assert!(found.is_sorted());
+        assert!(found.is_sorted_by_key(|(key, _)| key));
     }
 
     #[test]
