@@ -5,7 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::task::Poll;
 
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use cartwheel_riak::pb::frame;
 use cartwheel_riak::pb::message::CodedMessage;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -51,7 +51,14 @@ impl<'a> ResponseWriter<'a> {
     }
 
     async fn write(&mut self) -> io::Result<()> {
-        self.stream.write_all_buf(&mut self.buffer).await
+        // `write_all_buf` would use `writev`, which costs more than `send`.
+        while !self.buffer.is_empty() {
+            match self.stream.write(&self.buffer).await? {
+                0 => return Err(io::ErrorKind::WriteZero.into()),
+                written => self.buffer.advance(written),
+            }
+        }
+        Ok(())
     }
 }
 
