@@ -502,11 +502,13 @@ fn copy_encoded(encoded: &Slice) -> Bytes {
 /// Decodes a record and its key, for callers that soon drop them: the values share the memory of a table's block. If
 /// that fails, the function logs an error and returns `None`, as if the record did not exist.
 fn decode_stored(disk_key: &[u8], encoded: Slice) -> Option<(Key, Record)> {
-    let key = decode_key(disk_key)
-        .inspect_err(|error| tracing::error!(%error, "skipped an unreadable key"))
-        .ok()?;
+    let key = decode_key_or_log(disk_key)?;
     let record = decode_or_log(&key, disk_key, &encoded.into()).ok()?;
     Some((key, record))
+}
+
+fn decode_key_or_log(disk_key: &[u8]) -> Option<Key> {
+    decode_key(disk_key).inspect_err(|error| tracing::error!(%error, "skipped an unreadable key")).ok()
 }
 
 fn decode_or_log(key: &Key, disk_key: &[u8], encoded: &Bytes) -> Result<Record, StorageError> {

@@ -10,7 +10,7 @@ use cartwheel_core::storage::{Page, StorageError};
 use cartwheel_core::time::WallTime;
 use cartwheel_wire::encode_key;
 
-use super::{Engine, decode_stored};
+use super::{Engine, decode_key_or_log};
 use crate::database::{Keyspace, end_of_prefix};
 
 /// No entry of a listing begins like this, because a zero in a name is escaped.
@@ -31,15 +31,17 @@ impl Engine {
     pub fn scan_expired(&self, now: WallTime, limit: u32) -> Result<Page, StorageError> {
         self.check_not_fenced()?;
         let due = (Bound::Included(PREFIX.to_vec()), end_of_prefix(&[PREFIX, &now.0.to_be_bytes()].concat()));
-        let (snapshot, entries) = self.db.sweep(Keyspace::Index, due);
+        let (_, entries) = self.db.sweep(Keyspace::Index, due);
         let records = entries.map(|entry| {
-            let (entry, _) = entry?;
-            let Some(disk_key) = record_of_entry(&entry) else { return Ok(None) };
-            Ok(snapshot
-                .get(Keyspace::Records, disk_key)?
-                .and_then(|encoded| decode_stored(disk_key, encoded)))
+            let (entry, _) = entry.map_err(|error| self.read_failed(&error))?;
+            let Some(key) = record_of_entry(&entry).and_then(decode_key_or_log) else { return Ok(None) };
+            // This read fills the cache, so the update that follows does not ask the tables again.
+            match self.read(&key) {
+                Err(StorageError::Corrupt) => Ok(None),
+                record => Ok(record?.map(|record| (key, record))),
+            }
         });
         // An older release does not remove entries. So the record decides.
-        self.page(records, limit, |record| record.next_expiry().is_due(now))
+        Self::page(records, limit, |record| record.next_expiry().is_due(now))
     }
 }

@@ -14,7 +14,7 @@ use cartwheel_wire::encode_key;
 use cartwheel_wire::limits::KEYS_PER_STEP_MAX;
 
 use super::{Engine, decode_hint, decode_stored, hint_key, partition_range, token_range};
-use crate::database::{EngineError, Entries, KeyRange, Keyspace, end_of_prefix};
+use crate::database::{Entries, KeyRange, Keyspace, end_of_prefix};
 use crate::yielding::yielding;
 
 /// A page takes no further records once their values have this many bytes.
@@ -114,7 +114,8 @@ impl Engine {
         let from = after.map_or(from, |key| Bound::Excluded(encode_key(key).to_vec()));
         let (_, records) = self.db.sweep(Keyspace::Records, (from, to));
         let records = records.map(|entry| entry.map(|(disk_key, encoded)| decode_stored(&disk_key, encoded)));
-        self.page(records, limit, |record| record.hints.is_empty())
+        let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
+        Self::page(records, limit, |record| record.hints.is_empty())
     }
 
     /// Returns a page of the reapable records, in key order.
@@ -128,22 +129,21 @@ impl Engine {
                 .get(Keyspace::Records, &disk_key)?
                 .and_then(|encoded| decode_stored(&disk_key, encoded)))
         });
+        let records = records.map(|found| found.map_err(|error| self.read_failed(&error)));
         // The index can have too many entries if an older release did not update it. So the record decides.
-        self.page(records, limit, Record::is_reapable)
+        Self::page(records, limit, Record::is_reapable)
     }
 
     /// Returns the first of `records` that are readable and wanted. A page is limited in number and in bytes, but can always
     /// take one record.
     pub(super) fn page(
-        &self,
-        records: impl Iterator<Item = Result<Option<(Key, Record)>, EngineError>>,
+        records: impl Iterator<Item = Result<Option<(Key, Record)>, StorageError>>,
         limit: u32,
         is_wanted: impl Fn(&Record) -> bool,
     ) -> Result<Page, StorageError> {
         let (mut page, mut bytes) = (Page { records: Vec::new(), next: None }, 0);
         for found in yielding(records) {
-            let found = found.map_err(|error| self.read_failed(&error))?;
-            let Some((key, record)) = found.filter(|(_, record)| is_wanted(record)) else { continue };
+            let Some((key, record)) = found?.filter(|(_, record)| is_wanted(record)) else { continue };
             if page.records.len() >= limit.max(1) as usize || bytes >= PAGE_BYTES_MAX {
                 page.next = page.records.last().map(|(key, _)| key.clone());
                 break;
