@@ -68,9 +68,9 @@ pub struct Recorder {
     digest: OutputDigest,
     batch: Entries,
     amendments: AmendmentWriter,
-    /// The size of the batches so far that need the bases of the present amendments, and the size after which these begin anew.
+    /// The size of the batches so far that need the bases of the present amendments.
     dependent_bytes: u64,
-    dependent_bytes_max: u64,
+    limits: Limits,
     /// The queue to the recorder's thread. It is `None` while the recorder is being dropped.
     queue: Option<SyncSender<Entries>>,
     writer: Option<JoinHandle<()>>,
@@ -100,7 +100,7 @@ impl Recorder {
             batch: Entries::new(0),
             amendments: AmendmentWriter::default(),
             dependent_bytes: 0,
-            dependent_bytes_max: segment_bytes(limits) / 2,
+            limits,
             queue: Some(queue),
             writer: Some(writer),
             gauges,
@@ -144,10 +144,12 @@ impl Recorder {
         let mut batch = std::mem::replace(&mut self.batch, next);
         let (count, bytes) = (batch.count, batch.bytes() as u64);
         self.dependent_bytes += if batch.needs_bases { bytes } else { 0 };
-        if self.dependent_bytes >= self.dependent_bytes_max {
+        // The bases must then be written again, so a small segment grows until that is worth it.
+        let bytes_max = (2 * self.amendments.bases_bytes()).min(self.limits.bytes_max / 4);
+        if self.dependent_bytes >= bytes_max.max(segment_bytes(self.limits) / 2) {
             self.forget_bases();
         }
-        batch.leaves_bases = self.amendments.has_bases();
+        batch.leaves_bases = self.amendments.bases_bytes() > 0;
         self.batch.needs_bases = batch.leaves_bases;
         let is_full = self.gauges.queued.load(Ordering::Relaxed) + bytes > QUEUE_BYTES_MAX
             && self.gauges.queued.load(Ordering::Relaxed) > 0;

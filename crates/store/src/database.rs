@@ -18,6 +18,7 @@ mod files;
 pub mod format_1;
 mod gaps;
 mod inspection;
+mod links;
 mod memory;
 mod opening;
 mod pacing;
@@ -241,7 +242,7 @@ impl Database {
         self.shared.wait_for_merges();
         let mut journal = lock(&self.shared.journal);
         let active = self.shared.active();
-        batch.find_bases(|key, amendment| active.read().base_for(key, amendment))?;
+        let last_links = batch.link(|key, amendment| active.read().links_for(key, amendment))?;
         let sequence = journal.write(|payload| batch.encode(payload))?;
         self.shared.removals.add(batch.removals(sequence).collect());
         let records = batch.changes().iter().filter(|change| change.keyspace == Keyspace::Records);
@@ -250,9 +251,10 @@ impl Database {
         let mut maps = active.write();
         let before = maps.bytes;
         let last_snapshot = self.shared.snapshots.latest();
-        for amendment in batch.take_amendments() {
-            assert!(maps.amend(sequence, amendment, last_snapshot), "the base of an amendment has changed");
+        for links in batch.take_links() {
+            assert!(maps.amend(sequence, links, last_snapshot), "the base of an amendment has changed");
         }
+        last_links.into_iter().for_each(|links| maps.note_links(sequence, links));
         maps.apply(sequence, batch.into_changes(), last_snapshot);
         let added = maps.bytes.saturating_sub(before);
         drop(maps);

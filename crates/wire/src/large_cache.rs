@@ -24,8 +24,8 @@ impl<K: Clone + Ord, V> LargeCache<K, V> {
         Self { entries: BTreeMap::new(), bytes_max, bytes: 0, uses: 0 }
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.entries.is_empty()
+    pub fn bytes(&self) -> u64 {
+        self.bytes
     }
 
     pub fn get(&mut self, key: &K) -> Option<&V> {

@@ -40,9 +40,12 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     entries.into_iter().flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
 }
 
-fn holds_records(file: &Path) -> bool {
+fn is_journal(file: &Path) -> bool {
     file.extension().is_some_and(|it| it == "wal")
-        || file.parent().is_some_and(|dir| dir.ends_with("records/tables"))
+}
+
+fn holds_records(file: &Path) -> bool {
+    is_journal(file) || file.parent().is_some_and(|dir| dir.ends_with("records/tables"))
 }
 
 struct Trial {
@@ -176,18 +179,21 @@ fn prepare(seed: u64) -> Trial {
     trial
 }
 
-/// Returns the number of elements in the set. A change is readable only together with those before it. So the set must have all that
-/// a node with undamaged records has, and of the other changes only those before some point.
+/// Returns the number of elements in the set. It must have all that a node with undamaged records has. One flipped bit in a journal
+/// may cost the last change. After more damage, it must have the changes up to some point.
 fn check_set(cluster: &Cluster, damaged: &[BTreeMap<PathBuf, Range<usize>>; 3]) -> Result<usize, String> {
     let set = json(&get(cluster.http(0), &format!("{SET}?r=3")).expect("answered"));
     let number = |element: &serde_json::Value| element.as_str()?.parse().ok();
     let found: BTreeSet<usize> = set["value"].as_array().into_iter().flatten().filter_map(number).collect();
-    let is_whole = damaged.each_ref().map(|files| !files.keys().any(|file| holds_records(file)));
-    let count_min = match is_whole {
-        [true, ..] | [_, true, _] => FIRST_ELEMENTS.len() + ON_TWO.end,
-        [.., true] => FIRST_ELEMENTS.len() + ON_ALL.end,
+    let count_of = |(files, end): (&BTreeMap<PathBuf, Range<usize>>, usize)| match Vec::from_iter(
+        files.iter().filter(|(file, _)| holds_records(file)),
+    )[..]
+    {
+        [] => FIRST_ELEMENTS.len() + end,
+        [(file, bytes)] if bytes.len() == 1 && is_journal(file) => FIRST_ELEMENTS.len() + end - 1,
         _ => 0,
     };
+    let count_min = damaged.iter().zip([ON_TWO.end, ON_TWO.end, ON_ALL.end]).map(count_of).max().unwrap_or(0);
     let expected = FIRST_ELEMENTS.chain(0..ON_TWO.end).take(found.len().max(count_min)).collect();
     if found == expected { Ok(found.len()) } else { Err(format!("{:?}", Vec::from_iter(&found ^ &expected))) }
 }

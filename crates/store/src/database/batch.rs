@@ -10,8 +10,7 @@
 //! | 4 | length of the value |
 //! | rest | the key, then the value |
 //!
-//! The [amendment](super::chain) of a record has 128 in the place of the keyspace. Its value begins with the number of the batch
-//! that has last written the record, in 8 bytes.
+//! The [links](super::links) of an amended record have 128 in the place of the keyspace.
 
 use std::mem;
 
@@ -19,12 +18,13 @@ use bytes::{Bytes, BytesMut};
 use cartwheel_core::replica::Record;
 use lsm_tree::Slice;
 
+use super::links::Links;
 use super::removals::Removal;
 use super::{Database, EngineError, KEYSPACES, Keyspace};
 use crate::record::encode_with_checksum;
 
 const HEAD_BYTES: usize = 8;
-const AMENDMENT: u8 = 128;
+const LINKS: u8 = 128;
 
 /// A [`BatchWriter`] writes a batch when it has reached this size.
 const WRITER_BATCH_BYTES: usize = 1 << 20;
@@ -38,20 +38,12 @@ pub struct Change {
     pub value: Option<Slice>,
 }
 
-#[derive(Clone, Debug)]
-pub struct Amendment {
-    pub key: Slice,
-    /// The batch that has written the record before.
-    pub base: u64,
-    pub bytes: Slice,
-}
-
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
     /// These records have a key and an amendment. The commit decides whether the amendment is enough.
     amended_records: Vec<(Slice, Slice, Record)>,
-    amendments: Vec<Amendment>,
+    links: Vec<Links>,
     /// The encoded size of the changes.
     bytes: usize,
 }
@@ -81,23 +73,28 @@ impl Batch {
         self.amended_records.push((key.into(), amendment.into(), record));
     }
 
-    /// Writes an amended record whole unless `base_for` finds the batch that its amendment can follow.
-    pub fn find_bases(&mut self, base_for: impl Fn(&Slice, &[u8]) -> Option<u64>) -> Result<(), EngineError> {
-        for (key, bytes, record) in mem::take(&mut self.amended_records) {
-            match base_for(&key, &bytes) {
-                Some(base) => self.amendments.push(Amendment { key, base, bytes }),
-                None => {
-                    let whole = encode_with_checksum(&key, &record);
-                    let whole = whole.map_err(|error| EngineError::Journal(error.to_string()))?;
-                    self.insert(Keyspace::Records, key, Bytes::from(whole));
-                }
+    /// Writes each amended record as links, or whole if `links_for` says that they are not enough. It returns all links.
+    pub fn link(
+        &mut self,
+        links_for: impl Fn(&Slice, Slice) -> Option<(Links, bool)>,
+    ) -> Result<Vec<Links>, EngineError> {
+        let mut all = Vec::new();
+        for (key, amendment, record) in mem::take(&mut self.amended_records) {
+            let found = links_for(&key, amendment);
+            if let Some((links, true)) = &found {
+                self.links.push(links.clone());
+            } else {
+                let whole = encode_with_checksum(&key, &record);
+                let whole = whole.map_err(|error| EngineError::Journal(error.to_string()))?;
+                self.insert(Keyspace::Records, key, Bytes::from(whole));
             }
+            all.extend(found.map(|(links, _)| links));
         }
-        Ok(())
+        Ok(all)
     }
 
-    pub fn take_amendments(&mut self) -> Vec<Amendment> {
-        mem::take(&mut self.amendments)
+    pub fn take_links(&mut self) -> Vec<Links> {
+        mem::take(&mut self.links)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -118,25 +115,20 @@ impl Batch {
 
     pub fn encode(&self, into: &mut Vec<u8>) {
         into.reserve(self.bytes);
-        let mut put = |kind: [u8; 2], key: &[u8], value: [&[u8]; 2]| {
+        let mut put = |kind: [u8; 2], key: &[u8], value: &[u8]| {
             let key_bytes = u16::try_from(key.len()).expect("checked when it was added");
-            let value_bytes =
-                u32::try_from(value[0].len() + value[1].len()).expect("a value has less than 4 GiB");
+            let value_bytes = u32::try_from(value.len()).expect("a value has less than 4 GiB");
             into.extend(kind);
             into.extend(key_bytes.to_le_bytes());
             into.extend(value_bytes.to_le_bytes());
             into.extend_from_slice(key);
-            value.into_iter().for_each(|piece| into.extend_from_slice(piece));
+            into.extend_from_slice(value);
         };
-        for Amendment { key, base, bytes } in &self.amendments {
-            put([AMENDMENT, 1], key, [&base.to_le_bytes(), bytes]);
+        for links in &self.links {
+            put([LINKS, 1], &links.key, &links.encode());
         }
         for Change { keyspace, key, value } in &self.changes {
-            put(
-                [*keyspace as u8, u8::from(value.is_some())],
-                key,
-                [&[], value.as_deref().unwrap_or_default()],
-            );
+            put([*keyspace as u8, u8::from(value.is_some())], key, value.as_deref().unwrap_or_default());
         }
     }
 
@@ -148,13 +140,8 @@ impl Batch {
             let (key, rest) = rest.split_at_checked(u16::from_le_bytes(key).into())?;
             let value_bytes = u32::from_le_bytes([*a, *b, *c, *d]);
             let (value, rest) = rest.split_at_checked(usize::try_from(value_bytes).ok()?)?;
-            if *keyspace == AMENDMENT {
-                let (base, value) = value.split_first_chunk()?;
-                batch.amendments.push(Amendment {
-                    key: key.into(),
-                    base: u64::from_le_bytes(*base),
-                    bytes: value.into(),
-                });
+            if *keyspace == LINKS {
+                batch.links.push(Links::decode(key, value)?);
             } else {
                 let keyspace = *KEYSPACES.get(usize::from(*keyspace))?;
                 batch.push(Change { keyspace, key: key.into(), value: (*is_set == 1).then(|| value.into()) });

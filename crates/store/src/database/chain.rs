@@ -1,4 +1,4 @@
-//! Keeps a record as the journal has it: whole at its first write in a generation, and then as amendments. Tables have only whole
+//! Keeps a record as the journal has it: whole at its first writes in a generation, and then as amendments. Tables have only whole
 //! records.
 
 use std::sync::{Arc, Mutex};
@@ -42,7 +42,7 @@ impl StoredValue {
         }
     }
 
-    /// A chain ends when its amendments cost as much as the whole record. So the whole records at most double the cost of the
+    /// A chain ends when its amendments cost as much as the whole record. So whole records at most double the cost of the
     /// amendments, and the amendments at most double the cost of a read.
     pub fn has_room_for(&self, amendment: &[u8]) -> bool {
         let (whole, cost) = match self {

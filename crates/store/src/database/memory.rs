@@ -11,8 +11,9 @@ use indexmap::map::Entry;
 use lsm_tree::Slice;
 
 use self::map::Map;
-use super::batch::{Amendment, Change};
+use super::batch::Change;
 use super::chain::StoredValue;
+use super::links::{LastLinks, Link, Links};
 use super::{KEYSPACES, KeyRange, Keyspace};
 use crate::sync::lock;
 use crate::yielding::{Turns, yielding};
@@ -33,6 +34,7 @@ pub struct Generation(RwLock<Maps>);
 #[derive(Default)]
 pub struct Maps {
     keyspaces: [Map<Versions>; KEYSPACES.len()],
+    last_links: LastLinks,
     /// The approximate memory of all entries.
     pub bytes: usize,
     /// The sequence number of the last batch.
@@ -61,7 +63,7 @@ impl Generation {
     /// Creates an empty generation, for the writes after the batch `sequence`. It has room for as many keys as this one.
     pub fn successor(&self, sequence: u64) -> Self {
         let keyspaces = self.read().keyspaces.each_ref().map(|map| Map::with_capacity(map.len() * 9 / 8));
-        Self(RwLock::new(Maps { keyspaces, bytes: 0, sequence }))
+        Self(RwLock::new(Maps { last_links: LastLinks::default(), keyspaces, bytes: 0, sequence }))
     }
 
     pub fn into_garbage(self) -> Garbage {
@@ -129,22 +131,27 @@ impl Maps {
         self.sequence = sequence;
     }
 
-    /// Returns the batch that has last written the record `key`, if `amendment` can follow it in this generation.
-    pub fn base_for(&self, key: &[u8], amendment: &[u8]) -> Option<u64> {
-        let (sequence, value) = self.latest(Keyspace::Records, key)?;
-        value?.has_room_for(amendment).then_some(sequence)
+    /// Returns the links that end with `amendment`, and whether they can stand for the whole record. `None`: this generation
+    /// lacks the record.
+    pub fn links_for(&self, key: &Slice, amendment: Slice) -> Option<(Links, bool)> {
+        let (base, stored) = self.latest(Keyspace::Records, key)?;
+        Some(self.last_links.with(key.clone(), &stored?, Link { base, amendment }))
     }
 
-    /// Applies an amendment of the batch `sequence`. It returns false, and changes nothing, if its base is missing.
-    pub fn amend(&mut self, sequence: u64, amendment: Amendment, last_snapshot: Option<u64>) -> bool {
-        let Amendment { key, base, bytes } = amendment;
-        let latest = self.latest(Keyspace::Records, &key).filter(|(written, _)| *written == base);
-        let Some((_, Some(latest))) = latest else { return false };
+    pub fn note_links(&mut self, sequence: u64, links: Links) {
+        self.bytes = self.bytes.saturating_add_signed(self.last_links.note(sequence, links));
+    }
+
+    /// Applies those links of the batch `sequence` that follow the stored record. It returns false if none does.
+    pub fn amend(&mut self, sequence: u64, Links { key, links }: Links, last_snapshot: Option<u64>) -> bool {
+        let Some((written, Some(stored))) = self.latest(Keyspace::Records, &key) else { return false };
+        let Some(first) = links.iter().position(|link| link.base == written) else { return false };
         // A snapshot that keeps the earlier value shares it with the new one.
-        let is_shared = last_snapshot.is_some_and(|snapshot| snapshot >= base);
-        let value = Some(latest.amended(&key, bytes));
-        self.set(Keyspace::Records, key, Version { sequence, value }, last_snapshot);
-        self.bytes -= if is_shared { latest.bytes() } else { 0 };
+        let shared_bytes = if last_snapshot >= Some(written) { stored.bytes() } else { 0 };
+        let value =
+            links.into_iter().skip(first).fold(stored, |value, link| value.amended(&key, link.amendment));
+        self.set(Keyspace::Records, key, Version { sequence, value: Some(value) }, last_snapshot);
+        self.bytes -= shared_bytes;
         true
     }
 

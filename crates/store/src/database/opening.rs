@@ -56,6 +56,7 @@ impl Database {
         let mut database = Self::start(path, trees, opening.caches.slack, journal, recent, removals)?;
         database.repairs = opening.repairs;
         if has_lost_base {
+            tracing::error!(engine = %path.display(), "the damage has also taken later changes of large sets or maps");
             // Otherwise, each start would find the same loss, and repair the store again.
             let emptied = database.shared.empty_journal();
             _ = emptied
@@ -237,9 +238,10 @@ pub fn read_journal(path: &Path, in_tables: [u64; KEYSPACES.len()]) -> Result<Re
     let mut has_lost_base = false;
     let take = |sequence, payload: &[u8]| match Batch::decode(payload) {
         Some(mut batch) => {
-            let amendments = batch.take_amendments().into_iter();
-            for amendment in amendments.filter(|_| sequence > in_tables[Keyspace::Records as usize]) {
-                has_lost_base |= !recent.write().amend(sequence, amendment, None);
+            for links in
+                batch.take_links().into_iter().filter(|_| sequence > in_tables[Keyspace::Records as usize])
+            {
+                has_lost_base |= !recent.write().amend(sequence, links, None);
             }
             removals.extend(batch.removals(sequence));
             let is_new = |change: &Change| sequence > in_tables[change.keyspace as usize];

@@ -13,6 +13,7 @@ use crate::support::{TestStore, add, delete, elements, key, open, start};
 
 const HOME: NodeId = NodeId(9);
 const ELEMENTS: usize = 5_000;
+const LATER: usize = 120;
 
 fn fill(store: &TestStore) -> Siblings {
     let fill = add(1, (0..ELEMENTS).map(|number| format!("first {number}")));
@@ -23,8 +24,8 @@ fn add_later(store: &TestStore, number: u64) -> Siblings {
     store.apply(&key("set"), add(2 + number, [format!("later {number:04}")])).unwrap().unwrap().siblings
 }
 
-/// Returns the segment of the journal that contains `text` first, the position there, and how often all segments contain it.
-fn find_in_journal(dir: &Path, text: &str) -> Option<(PathBuf, usize, usize)> {
+/// Returns the segments of the journal and the positions at which `text` stands, in order.
+fn find_in_journal(dir: &Path, text: &str) -> Vec<(PathBuf, usize)> {
     let files = fs::read_dir(dir.join("engine")).expect("listed").map(|entry| entry.expect("listed").path());
     let mut found = Vec::new();
     for file in files.filter(|file| file.extension().is_some_and(|it| it == "wal")) {
@@ -32,17 +33,18 @@ fn find_in_journal(dir: &Path, text: &str) -> Option<(PathBuf, usize, usize)> {
         let positions = bytes.windows(text.len()).enumerate().filter(|(_, it)| *it == text.as_bytes());
         found.extend(positions.map(|(at, _)| (file.clone(), at)));
     }
-    found.iter().min().map(|(file, at)| (file.clone(), *at, found.len()))
+    found.sort();
+    found
 }
 
 #[test]
-fn the_journal_has_a_large_set_once_and_then_its_changes() {
+fn the_journal_has_only_the_changes_of_a_large_set_after_its_first_writes() {
     let dir = temporary_directory();
     let store = start(dir.path());
     fill(&store);
-    // A start after a crash writes the last batch again, so that must not be the whole set.
-    let mut last = add_later(&store, 100);
+    let mut last = (100..120).map(|number| add_later(&store, number)).last().expect("a state");
     drop(store);
+    assert_eq!(find_in_journal(dir.path(), "first 4999").len(), 2);
     for boot in 0..3 {
         let store = start(dir.path());
         assert!(store.read(&key("set")) == Ok(last.clone()));
@@ -50,8 +52,8 @@ fn the_journal_has_a_large_set_once_and_then_its_changes() {
             last = add_later(&store, 10 * boot + number);
         }
     }
-    assert_eq!(elements(&last).len(), ELEMENTS + 31);
-    assert_eq!(find_in_journal(dir.path(), "first 4999").expect("written").2, 1);
+    assert_eq!(elements(&last).len(), ELEMENTS + 50);
+    assert_eq!(find_in_journal(dir.path(), "first 4999").len(), 2 + 3, "each start writes it once");
     assert_eq!(Store::verify(dir.path(), |_| {}).expect("whole").damaged_records, 0);
 }
 
@@ -61,8 +63,8 @@ fn a_long_chain_begins_anew_with_the_whole_set() {
     let store = start(dir.path());
     fill(&store);
     (0..200).for_each(|number| _ = add_later(&store, number));
-    let (.., copies) = find_in_journal(dir.path(), "first 4999").expect("written");
-    assert!((2..=4).contains(&copies), "{copies}");
+    let copies = find_in_journal(dir.path(), "first 4999").len();
+    assert!((3..=5).contains(&copies), "{copies}");
 }
 
 #[test]
@@ -85,30 +87,50 @@ fn scans_and_tables_have_the_whole_set() {
     assert!(!store.read(&key("set")).expect("readable").is_found());
 }
 
-#[test]
-fn changes_after_a_damaged_base_are_dropped_and_reported_once() {
-    for (damaged, left) in [("first 2500", 0), ("later 0003", ELEMENTS + 3)] {
-        let dir = temporary_directory();
-        let opened = open(dir.path());
-        let id = opened.store;
-        let store = TestStore::start(opened);
-        fill(&store);
-        (0..8).for_each(|number| _ = add_later(&store, number));
-        drop(store);
-        let (file, at, _) = find_in_journal(dir.path(), damaged).expect("written");
+/// Makes a set with enough later elements for two chains, and flips a bit at the places that `choose` returns. The function returns
+/// how many elements are left.
+fn elements_after_damage(choose: impl Fn(&Path) -> Vec<(PathBuf, usize)>) -> usize {
+    let dir = temporary_directory();
+    let opened = open(dir.path());
+    let id = opened.store;
+    let store = TestStore::start(opened);
+    fill(&store);
+    (0..LATER).for_each(|number| _ = add_later(&store, number as u64));
+    drop(store);
+    for (file, at) in choose(dir.path()) {
         let mut bytes = fs::read(&file).expect("readable");
         bytes[at] ^= 1;
         fs::write(&file, bytes).expect("written");
-
-        let repaired = open(dir.path());
-        let new_id = repaired.store;
-        assert_ne!(new_id, id, "the node must fetch what it has lost");
-        let store = TestStore::start(repaired);
-        assert_eq!(elements(&store.read(&key("set")).expect("readable")).len(), left);
-        add_later(&store, 100);
-        drop(store);
-        let again = open(dir.path());
-        assert_eq!(again.store, new_id);
-        assert_eq!(elements(&TestStore::start(again).read(&key("set")).expect("readable")).len(), left + 1);
     }
+    let repaired = open(dir.path());
+    let new_id = repaired.store;
+    assert_ne!(new_id, id, "the node must compare its data with that of the others");
+    let store = TestStore::start(repaired);
+    let left = elements(&store.read(&key("set")).expect("readable")).len();
+    add_later(&store, 1_000);
+    drop(store);
+    let again = open(dir.path());
+    assert_eq!(again.store, new_id, "the loss is reported once");
+    assert_eq!(elements(&TestStore::start(again).read(&key("set")).expect("readable")).len(), left + 1);
+    left
+}
+
+#[test]
+fn one_damaged_batch_costs_no_later_change() {
+    for copy in 0..3 {
+        let left = elements_after_damage(|dir| vec![find_in_journal(dir, "first 2500").remove(copy)]);
+        assert_eq!(left, ELEMENTS + LATER, "whole record {copy}");
+    }
+    for number in [1, 2, 50, LATER - 2] {
+        let left =
+            elements_after_damage(|dir| vec![find_in_journal(dir, &format!("later {number:04}")).remove(0)]);
+        assert_eq!(left, ELEMENTS + LATER, "change {number}");
+    }
+}
+
+#[test]
+fn changes_are_dropped_if_all_copies_of_their_base_are_damaged() {
+    assert_eq!(elements_after_damage(|dir| find_in_journal(dir, "first 2500")), 0);
+    let last_chain = elements_after_damage(|dir| find_in_journal(dir, &format!("later {:04}", LATER - 20)));
+    assert_eq!(last_chain, ELEMENTS + LATER - 20);
 }

@@ -71,9 +71,9 @@ impl AmendmentWriter {
         Self { slots: LargeCache::new(bytes_max), next_slot: 0 }
     }
 
-    /// Checks whether the next amendment can depend on earlier ones.
-    pub fn has_bases(&self) -> bool {
-        !self.slots.is_empty()
+    /// Returns the memory of the bases. Without any, the next amendment does not depend on earlier ones.
+    pub fn bases_bytes(&self) -> u64 {
+        self.slots.bytes()
     }
 
     /// Checks whether [`put_message`](Self::put_message) writes an amendment.
