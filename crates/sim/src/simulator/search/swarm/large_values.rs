@@ -10,6 +10,8 @@ const ELEMENTS_MAX: u32 = 10;
 pub(super) fn draw(stream: &mut Stream, scenario: &mut ScenarioFile) {
     let element_bytes = pick(stream, &[3_000, 3_000, 5_000, 9_000]);
     scenario.further.workload.value_bytes = Some(element_bytes);
+    // A request without padding has about 100 bytes. The links must have as much room for the drawn load as without it.
+    scenario.base.network.bandwidth_kib *= u64::from(element_bytes / 100);
     let (room, nodes) = (ELEMENTS_MAX * element_bytes, scenario.cluster.nodes + scenario.cluster.spares);
     if let Some(bytes_max) = &mut scenario.base.cluster.data_type_bytes_max {
         *bytes_max += u64::from(room);
