@@ -178,7 +178,7 @@ fn a_segment_contains_each_large_value_once() {
 fn other_files_are_reported_as_no_recording() {
     for (file, expected) in [
         (&b"not a recording"[..], "no flight recording of format 1"),
-        (b"CWFLGHT\x03 of the future", "no flight recording of format 1"),
+        (b"CWFLGHT\x04 of the future", "no flight recording of format 1"),
         (b"CWFL", "its head is torn or damaged"),
         (b"", "its head is torn or damaged"),
     ] {
