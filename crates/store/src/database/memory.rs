@@ -79,9 +79,9 @@ impl Generation {
 
     /// Sorts the keys that `keyspace` has now in `range`. Each step offers the core to other threads.
     pub fn sort(&self, keyspace: Keyspace, range: &KeyRange) {
-        let Some(count) = self.read().keyspaces[keyspace as usize].keys_to_sort(range) else { return };
+        let keys = self.read().keyspaces[keyspace as usize].len();
         let mut turns = Turns::default();
-        while self.read().keyspaces[keyspace as usize].sort(SORT_STEP) < count {
+        while !self.read().keyspaces[keyspace as usize].sort(keys, range, SORT_STEP) {
             turns.yield_if_due();
         }
     }
@@ -283,10 +283,11 @@ mod tests {
         let generation = generation(1_000, &Slice::empty());
         let sorted_for = |end: Bound<Vec<u8>>| {
             generation.sort(Keyspace::Index, &(Bound::Unbounded, end));
-            generation.read().keyspaces[Keyspace::Index as usize].sort(0)
+            generation.read().keyspaces[Keyspace::Index as usize].sorted_len()
         };
         assert_eq!(sorted_for(Bound::Excluded(vec![0, 0, 9])), 0);
-        assert_eq!(sorted_for(Bound::Included(vec![0, 1])), 1_000);
+        assert_eq!(sorted_for(Bound::Included(vec![0, 7])), 7);
+        assert_eq!(sorted_for(Bound::Unbounded), 1_000);
         let found = generation.read().range(Keyspace::Index, &(Bound::Unbounded, Bound::Unbounded), 1, 2_000);
         assert!(
             found.iter().map(|(key, _)| key).eq(generation.read().entries(Keyspace::Index).map(|it| it.0))

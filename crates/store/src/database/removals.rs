@@ -24,7 +24,7 @@ pub const FILE: &str = "removals";
 
 const HEADER_BYTES: u64 = 36;
 /// A shorter log is not worth pruning.
-const PRUNED_BYTES_MIN: u64 = 1 << 20;
+const PRUNED_BYTES_MIN: u64 = 8 << 20;
 
 /// The versions of `key` from batches before `sequence` were deleted, or handed over to other nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,8 @@
 //! Writes and gets use a hash table. A search in a tree would miss the processor's caches several times for each key, because
 //! other work runs between two batches. Scans and flushes sort many keys at once, which is much cheaper.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::ops::Bound;
 use std::sync::{Mutex, PoisonError};
 
@@ -22,8 +23,15 @@ pub struct Map<V> {
     entries: IndexMap<Slice, V>,
     /// No key has a lower [`SortKey`] number.
     lowest: u64,
-    /// The places of the first entries, by their keys. Later entries are not sorted yet.
-    order: Mutex<BTreeMap<SortKey<Slice>, usize>>,
+    order: Mutex<Order>,
+}
+
+/// Each of the first entries has its place in one of the two fields. No scan has met the later entries yet.
+#[derive(Default)]
+struct Order {
+    sorted: BTreeMap<SortKey<Slice>, usize>,
+    /// These keys lay behind the end of all scans so far. Each has its [`SortKey`] number.
+    waiting: BinaryHeap<Reverse<(u64, usize)>>,
 }
 
 /// The first eight bytes of a key as a number, and the key. The number decides most comparisons.
@@ -62,28 +70,41 @@ impl<V> Map<V> {
         self.entries.values()
     }
 
-    /// Returns how many keys must be sorted for a scan of `range`. `None`: the range ends before the first key.
-    pub fn keys_to_sort(&self, (_, end): &KeyRange) -> Option<usize> {
-        match end {
-            Bound::Included(end) | Bound::Excluded(end) if token_of(end) < self.lowest => None,
-            _ => Some(self.len()),
+    /// Takes at most `steps` to sort those of the first `keys` keys that can lie in `range`. It returns whether they are sorted.
+    pub fn sort(&self, keys: usize, (_, end): &KeyRange, steps: usize) -> bool {
+        let last = match end {
+            Bound::Included(end) | Bound::Excluded(end) => token_of(end),
+            Bound::Unbounded => u64::MAX,
+        };
+        if last < self.lowest {
+            return true;
         }
+        let Order { sorted, waiting } = &mut *lock(&self.order);
+        for _ in 0..steps {
+            let next = sorted.len() + waiting.len();
+            match waiting.peek() {
+                Some(&Reverse((number, place))) if number <= last => {
+                    waiting.pop();
+                    sorted.insert((number, self.at(place).0.clone()), place);
+                }
+                _ if next < keys => waiting.push(Reverse((token_of(self.at(next).0), next))),
+                _ => return true,
+            }
+        }
+        false
     }
 
-    /// Sorts at most `count` further keys, and returns the number of sorted keys.
-    pub fn sort(&self, count: usize) -> usize {
-        let mut order = lock(&self.order);
-        for place in (order.len()..self.len()).take(count) {
-            order.insert(sort_key(self.at(place).0.clone()), place);
-        }
-        order.len()
+    #[cfg(test)]
+    pub fn sorted_len(&self) -> usize {
+        lock(&self.order).sorted.len()
     }
 
     /// Returns the first `count` results of `pick` for the [sorted](Self::sort) keys in `range`, which must not be empty.
     pub fn range<T>(&self, range: &KeyRange, count: usize, pick: impl Fn(&Slice, &V) -> Option<T>) -> Vec<T> {
         let bound = |bound: &Bound<Vec<u8>>| bound.as_ref().map(|key| sort_key(Slice::from(key)));
         let order = lock(&self.order);
-        let entries = order.range((bound(&range.0), bound(&range.1))).map(|(_, place)| self.at(*place));
+        let entries =
+            order.sorted.range((bound(&range.0), bound(&range.1))).map(|(_, place)| self.at(*place));
         entries.filter_map(|(key, value)| pick(key, value)).take(count).collect()
     }
 
@@ -103,7 +124,7 @@ impl<V> Map<V> {
 
     /// Returns the entries in the order in which they were added.
     pub fn into_entries(self) -> impl Iterator<Item = (Slice, V)> {
-        yielding(self.order.into_inner().unwrap_or_else(PoisonError::into_inner)).for_each(drop);
+        yielding(self.order.into_inner().unwrap_or_else(PoisonError::into_inner).sorted).for_each(drop);
         self.entries.into_iter()
     }
 
