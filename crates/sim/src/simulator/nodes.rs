@@ -201,17 +201,25 @@ impl Nodes {
         }
     }
 
-    /// Without a wait, the only founder would found another cluster on an empty disk. So an operator lists
-    /// the other members in its place.
-    fn list_other_members(&mut self) {
-        let founder = self[NodeIndex::FIRST].config.node;
+    /// Checks whether `node` has never run, and all members in its configuration have left and stopped.
+    fn lists_only_former_members(&self, node: NodeIndex) -> bool {
+        let is_former = |id: &NodeId| {
+            let mut saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
+            self[NodeIndex::from_id(*id)].node.is_none() && saved.any(|cluster| cluster.is_gone(*id))
+        };
+        self[node].starts == 0 && self[node].config.founders.iter().all(is_former)
+    }
+
+    /// An operator lists the present members in the configuration of `node`.
+    fn list_other_members(&mut self, node: NodeIndex) {
+        let own = self[node].config.node;
         let saved = self.iter().filter_map(|process| process.disk.cluster.as_ref());
         let Some(latest) = saved.max_by_key(|cluster| cluster.ring.version()) else { return };
-        let mut listed: Vec<NodeId> = latest.active().filter(|node| *node != founder).collect();
+        let mut listed: Vec<NodeId> = latest.active().filter(|node| *node != own).collect();
         if listed.is_empty() {
-            listed.push(founder);
+            listed.push(own);
         }
-        let config = &mut self[NodeIndex::FIRST].config;
+        let config = &mut self[node].config;
         if listed != config.founders {
             config.ring = Ring::new(&listed, config.ring.partitions(), 1)
                 .expect("the number of partitions is that of the valid first ring");

@@ -19,11 +19,12 @@ use crate::views::report::{Feature, Traffic};
 
 impl Simulator<'_> {
     pub fn start(&mut self, node: NodeIndex) {
-        if node == NodeIndex::FIRST
+        // Without a wait, the only founder would found another cluster on an empty disk.
+        let may_found_again = node == NodeIndex::FIRST
             && self.scenario.cluster.nodes == 1
-            && self.nodes[node].config.founding_wait.is_zero()
-        {
-            self.nodes.list_other_members();
+            && self.nodes[node].config.founding_wait.is_zero();
+        if may_found_again || self.nodes.lists_only_former_members(node) {
+            self.nodes.list_other_members(node);
         }
         let process = &mut self.nodes[node];
         if process.disk.has_lost_data {
