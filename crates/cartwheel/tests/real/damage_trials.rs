@@ -22,6 +22,8 @@ const SET: &str = "/types/sets/buckets/b/datatypes/large";
 const FIRST_ELEMENTS: Range<usize> = 1_000..3_000;
 /// A checksum covers a block or a batch. Damage that is further away from a value is in another one.
 const BLOCK_BYTES: usize = 16 << 10;
+/// A block of a table ends with the record that fills it. If that is the set, the block is longer by at most this.
+const SET_BYTES: usize = 28 << 10;
 
 fn path(key: usize) -> String {
     format!("/buckets/carts/keys/cart-{key}")
@@ -118,10 +120,13 @@ fn readable_keys(node: &Node, damaged: &BTreeMap<PathBuf, Range<usize>>) -> Vec<
     let mut readable = Vec::new();
     for file in files(&node.data()).into_iter().filter(|file| holds_records(file)) {
         let bytes = fs::read(&file).expect("readable");
+        let set_at = bytes.windows(5).position(|name| name == b"large").filter(|_| !is_journal(&file));
         let is_far = |at: usize| {
+            let precedes_set = set_at.is_some_and(|set_at| (at..at + BLOCK_BYTES).contains(&set_at));
+            let block_end = at + BLOCK_BYTES + if precedes_set { SET_BYTES } else { 0 };
             damaged
                 .get(&file)
-                .is_none_or(|lost| at + BLOCK_BYTES < lost.start || at > lost.end.saturating_add(BLOCK_BYTES))
+                .is_none_or(|lost| block_end < lost.start || at > lost.end.saturating_add(BLOCK_BYTES))
         };
         let found = bytes.windows(16).enumerate().filter(|(_, start)| start[0] != 0);
         readable.extend(found.filter_map(|(at, start)| starts.get(start).filter(|_| is_far(at))));
